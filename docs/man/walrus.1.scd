@@ -58,6 +58,7 @@ whole names in scripts. Command names cannot be shortened.
 # EXIT STATUS
 
 0 success; 1 nothing to consume, or a job that *job wait* or *produce --wait* has awaited has failed;
+3 and 4 *job wait --answer* has found that the job or its answer has expired;
 64 usage error; 65 damaged or invalid data; 66 no such topic, group or log;
 69 unavailable; 74 I/O error; 75 locked by another process; 77 permission denied; 124 timeout.
 

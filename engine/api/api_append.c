@@ -1,4 +1,5 @@
 /* api_append.c - appending: the limits, then one call down. */
+#include <walrus/walrus_calls.h>
 #include <walrus/walrus_lines.h>
 #include <walrus/walrus_metadata.h>
 
@@ -70,6 +71,8 @@ static enum walrus_code check_metadata(const struct walrus_log *log, struct walr
         code = error_set(error, WALRUS_E_INVALID, 0, "the metadata of an entry is invalid: its bytes are malformed");
     if (code == WALRUS_OK && metadata_may_have_not_before(metadata) && log_schedules_jobs(log))
         code = walrus_metadata_not_before(metadata, stamp_time_ns(), &due_ns, error);
+    if (code == WALRUS_OK && log_has_level(log, 8))
+        code = walrus_metadata_check_expiry(metadata, stamp_time_ns(), error);
     *bytes += metadata.length;
     return code == WALRUS_OK ? check_entry("", payload_bytes + metadata.length, error) : code;
 }

@@ -12,21 +12,56 @@
 #include "api/api_consume.h"
 #include "base/bytes.h"
 #include "base/error.h"
+#include "format/metadata.h"
+#include "store/consume/cursor_table.h"
 #include "store/consume/dead_letter.h"
 #include "store/jobs/job_list.h"
 #include "store/state/log_state.h"
+#include "store/topic/watch.h"
 
 #define ANSWERS_KEPT_MS 3600000U
 #define ANSWERS_MODE 0600
 #define PAGE_BYTES (1U << 20)
 
 /* The key of an answer: the ids of the job's topic and group, and its sequence. */
-enum { AT_TOPIC = 0, AT_GROUP = 8, AT_JOB = 16, KEY_BYTES = 24, LABEL_BYTES = 32 };
+enum { AT_TOPIC = 0, AT_GROUP = 8, AT_JOB = 16, KEY_BYTES = 24 };
+
+/* An answer also has the id of its job, unless that is longer than any of `walrus produce`. */
+enum { ID_BYTES_MAX = 1056, LABEL_BYTES = ID_BYTES_MAX + 64 };
+#define JOB_ID "walrus.job-id"
 
 enum walrus_code walrus_job_outcome(struct walrus_topic *topic, const char *group, uint64_t sequence,
                                     struct walrus_ended_jobs *ended, struct walrus_error *error)
 {
     return jobs_outcome(topic, api_group_name(group), sequence, ended, error);
+}
+
+enum walrus_code walrus_job_watch_create(struct walrus_topic *topic, const struct walrus_awaited_job *job,
+                                         void (*wake)(void *context), void *context, struct walrus_watch **watch,
+                                         struct walrus_error *error)
+{
+    struct {
+        struct walrus_watch watch; /* first, because walrus_watch_destroy() frees it */
+        struct walrus_awaited_job job;
+    } *made = malloc(sizeof(*made));
+    if (made)
+        made->job = *job;
+    if (!made || !watch_add(&made->watch, topic, &made->job, wake, context)) {
+        free(made);
+        return error_system(error, -ENOMEM, "wait for a job");
+    }
+    /* The job may have ended already. Each unlock of a cursor looks for that. */
+    size_t count = 0;
+    struct group_cursor **cursors = cursors_snapshot(topic, &count);
+    for (size_t i = 0; cursors && i < count; i++) {
+        pthread_mutex_lock(&cursors[i]->lock);
+        group_cursor_settle_locked(cursors[i]);
+        group_cursor_unlock(cursors[i]);
+        group_cursor_release(cursors[i]);
+    }
+    free(cursors);
+    *watch = &made->watch;
+    return WALRUS_OK;
 }
 
 bool walrus_entry_is_call(const struct walrus_entry *entry, const char *group)
@@ -108,6 +143,14 @@ static enum walrus_code label_answer(const struct group_cursor *cursor, uint64_t
     uint8_t key[KEY_BYTES];
     enum walrus_code code = entry_window_get(&window, cursor->topic, job, 1, &entry, error);
     const bool is_call = code != WALRUS_OK || !entry || walrus_entry_is_call(entry, cursor->group->name);
+    struct walrus_field id;
+    answer->metadata = (struct walrus_slice){label, 0};
+    if (code == WALRUS_OK && entry && log_has_level(cursor->topic->log, 8) &&
+        walrus_metadata_find(walrus_entry_metadata(entry), WALRUS_FIELD_HEADER, WALRUS_ID, &id) &&
+        id.value.length <= ID_BYTES_MAX) {
+        id.name = (struct walrus_slice){JOB_ID, strlen(JOB_ID)};
+        (void)metadata_add(label, LABEL_BYTES, &answer->metadata.length, &id);
+    }
     entry_window_free(&window);
     if (code != WALRUS_OK && code != WALRUS_E_RANGE)
         return code;
@@ -115,7 +158,6 @@ static enum walrus_code label_answer(const struct group_cursor *cursor, uint64_t
     store_le64(key + AT_GROUP, cursor->group->id);
     store_le64(key + AT_JOB, job);
     answer->topic = is_call ? walrus_answers_name(cursor->topic->log) : NULL;
-    answer->metadata = (struct walrus_slice){label, 0};
     return walrus_metadata_add(label, LABEL_BYTES, &answer->metadata.length,
                                &(struct walrus_field){.kind = WALRUS_FIELD_KEY, .value = {key, sizeof(key)}}, error);
 }
@@ -134,7 +176,7 @@ enum walrus_code walrus_answers_prepare(struct walrus_cursor *cursor, const stru
     enum walrus_code code = check_count(runs, run_count, answer_count, error);
     if (code != WALRUS_OK)
         return code;
-    uint8_t *label = *labels = calloc(answer_count, LABEL_BYTES);
+    uint8_t *label = *labels = reallocarray(nullptr, answer_count, LABEL_BYTES);
     if (!label)
         return error_system(error, -ENOMEM, "store the answers");
     size_t kept_count = 0;
@@ -144,7 +186,7 @@ enum walrus_code walrus_answers_prepare(struct walrus_cursor *cursor, const stru
             while (job == runs->end)
                 job = (++runs)->first;
             code = label_answer(cursor->shared, job++, &results[i], label, error);
-            label += results[i].topic ? LABEL_BYTES : 0;
+            label += results[i].topic ? results[i].metadata.length : 0;
         }
         if (results[i].topic)
             results[kept_count++] = results[i];
@@ -153,35 +195,152 @@ enum walrus_code walrus_answers_prepare(struct walrus_cursor *cursor, const stru
     return code == WALRUS_OK && label != *labels ? ensure_private_topic(log, may_wait, error) : code;
 }
 
+/* ---- searching ---- */
+
+struct search {
+    bool (*matches)(const struct walrus_entry *entry, struct search *search);
+    struct cursor_key wanted;
+    struct walrus_answer_page *page;
+    const char *id;
+    uint64_t job; /* of the last match */
+};
+
+/* Reads one page from `*position` on and before `end`. Sets *is_found if an entry matches. */
+static enum walrus_code search_page(struct walrus_topic *topic, struct walrus_position *position, uint64_t end,
+                                    struct search *search, bool *is_found, struct walrus_error *error)
+{
+    const struct walrus_read_limits limits = {
+        .max_entries = min_u64(end - position->sequence, WALRUS_BATCH_ENTRIES_MAX), .max_bytes = PAGE_BYTES};
+    struct walrus_entries entries = {0};
+    enum walrus_code code = walrus_read_entries(topic, position, &limits, &entries, error);
+    for (size_t i = 0; code == WALRUS_OK && i < entries.count; i++)
+        *is_found |= search->matches(&entries.items[i], search);
+    if (code == WALRUS_OK && entries.count == 0)
+        position->sequence = end;
+    walrus_entries_free(&entries);
+    return code;
+}
+
+/* Goes back from the end to `from` in doubling steps, so the time depends only on how recent the match is. */
+static enum walrus_code search_from_end(struct walrus_topic *topic, uint64_t from, struct search *search,
+                                        struct walrus_error *error)
+{
+    struct topic_view view;
+    bool is_found = false;
+    topic_view(topic, &view);
+    for (uint64_t end = view.end_sequence, step = 4; !is_found; step *= 2) {
+        const uint64_t first = max_u64(max_u64(from, atomic_load(&topic->first.sequence)), end - min_u64(step, end));
+        enum walrus_code code = WALRUS_OK;
+        if (first >= end)
+            break;
+        for (struct walrus_position at = {.sequence = first}; code == WALRUS_OK && at.sequence < end;)
+            code = search_page(topic, &at, end, search, &is_found, error);
+        if (code == WALRUS_OK)
+            end = first;
+        else if (code != WALRUS_E_RANGE || first >= atomic_load(&topic->first.sequence)) /* else retention has come */
+            return code;
+    }
+    return WALRUS_OK;
+}
+
+/* nullptr unless the entry answers a job of the topic. */
+static const uint8_t *key_of_answer(const struct walrus_entry *entry, uint64_t topic_id)
+{
+    struct walrus_field key;
+    if (!walrus_metadata_find(walrus_entry_metadata(entry), WALRUS_FIELD_KEY, nullptr, &key) ||
+        key.value.length != KEY_BYTES)
+        return nullptr;
+    return load_le64((const uint8_t *)key.value.data + AT_TOPIC) == topic_id ? key.value.data : nullptr;
+}
+
+static bool visit_if_wanted(const struct walrus_entry *entry, struct search *search)
+{
+    const struct walrus_answer_page *page = search->page;
+    const uint8_t *key = key_of_answer(entry, search->wanted.topic_id);
+    if (!key || load_le64(key + AT_GROUP) != search->wanted.group_id)
+        return false;
+    const uint64_t job = load_le64(key + AT_JOB);
+    if (job < page->jobs.first || job >= page->jobs.end)
+        return false;
+    page->visit(job, (struct walrus_slice){entry->data, entry->length}, page->context);
+    return true;
+}
+
+static bool has_id(const struct walrus_entry *entry, const char *header, const char *id)
+{
+    struct walrus_field field;
+    return walrus_metadata_find(walrus_entry_metadata(entry), WALRUS_FIELD_HEADER, header, &field) &&
+           field.value.length == strlen(id) && field.value.length > 0 && memcmp(field.value.data, id, strlen(id)) == 0;
+}
+
+static bool is_job_with_id(const struct walrus_entry *entry, struct search *search)
+{
+    if (!has_id(entry, WALRUS_ID, search->id) || metadata_is_redriven(walrus_entry_metadata(entry)))
+        return false;
+    search->job = entry->sequence;
+    return true;
+}
+
+static bool is_answer_with_id(const struct walrus_entry *entry, struct search *search)
+{
+    const uint8_t *key = key_of_answer(entry, search->wanted.topic_id);
+    if (!key || !has_id(entry, JOB_ID, search->id))
+        return false;
+    search->job = load_le64(key + AT_JOB);
+    return true;
+}
+
+/* WALRUS_E_NOT_FOUND before the first answer. */
+static enum walrus_code open_answers(struct walrus_log *log, struct walrus_topic **answers, struct walrus_error *error)
+{
+    enum walrus_code code = ensure_topic(log, false, &(struct walrus_node){0}, error);
+    return code == WALRUS_OK ? walrus_topic_open(log, walrus_answers_name(log), 0, NULL, answers, error) : code;
+}
+
+enum walrus_code walrus_call_find(struct walrus_topic *topic, const char *id, uint64_t *sequence,
+                                  struct walrus_error *error)
+{
+    struct search search = {is_job_with_id, {topic->id}, .id = id, .job = WALRUS_NO_JOB};
+    struct walrus_topic *answers = nullptr;
+    enum walrus_code code = WALRUS_OK;
+    bool is_found = false;
+    if (*sequence != WALRUS_NO_JOB)
+        (void)search_page(topic, &(struct walrus_position){*sequence}, *sequence + 1, &search, &is_found, nullptr);
+    if (!is_found)
+        code = search_from_end(topic, 0, &search, error);
+    /* Retention frees a job once it is done. */
+    search.matches = is_answer_with_id;
+    if (code == WALRUS_OK && search.job == WALRUS_NO_JOB &&
+        (code = open_answers(topic->log, &answers, error)) == WALRUS_OK)
+        code = search_from_end(answers, 0, &search, error);
+    walrus_topic_close(answers);
+    *sequence = search.job;
+    return code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code;
+}
+
 static enum walrus_code read_page(struct walrus_topic *answers, struct cursor_key wanted,
                                   struct walrus_answer_page *page, struct walrus_error *error)
 {
-    const struct walrus_read_limits limits = {.max_entries = WALRUS_BATCH_ENTRIES_MAX, .max_bytes = PAGE_BYTES};
-    struct walrus_entries entries = {0};
-    struct walrus_topic_info info = {0};
-    enum walrus_code code = walrus_topic_info(answers, &info, error);
+    struct search search = {visit_if_wanted, wanted, page};
+    struct topic_view view;
+    enum walrus_code code = WALRUS_OK;
+    topic_view(answers, &view);
     if (page->from == WALRUS_NO_JOB)
-        page->from = info.next_sequence;
+        page->from = view.end_sequence;
     /* A place beyond the end is in a topic that was deleted. */
-    page->has_expired = page->from < info.first_sequence || page->from > info.next_sequence;
-    struct walrus_position position = {.sequence = page->has_expired ? info.first_sequence : page->from};
-    if (code == WALRUS_OK && position.sequence < info.next_sequence)
-        code = walrus_read_entries(answers, &position, &limits, &entries, error);
-    for (size_t i = 0; code == WALRUS_OK && i < entries.count; i++) {
-        const struct walrus_entry *entry = &entries.items[i];
-        struct walrus_field field;
-        if (!walrus_metadata_find(walrus_entry_metadata(entry), WALRUS_FIELD_KEY, NULL, &field) ||
-            field.value.length != KEY_BYTES)
-            continue;
-        const uint8_t *key = field.value.data;
-        const uint64_t job = load_le64(key + AT_JOB);
-        if (load_le64(key + AT_TOPIC) == wanted.topic_id && load_le64(key + AT_GROUP) == wanted.group_id &&
-            job >= page->jobs.first && job < page->jobs.end)
-            page->visit(job, (struct walrus_slice){entry->data, entry->length}, page->context);
-    }
+    const bool is_beyond = page->from > view.end_sequence;
+    if (page->from_end)
+        code = search_from_end(answers, is_beyond ? 0 : page->from, &search, error);
+    const uint64_t first = atomic_load(&answers->first.sequence);
+    page->has_expired = page->from < first || is_beyond;
+    page->has_more = false;
+    if (page->from_end)
+        return code;
+    struct walrus_position position = {.sequence = page->has_expired ? first : page->from};
+    if (position.sequence < view.end_sequence)
+        code = search_page(answers, &position, view.end_sequence, &search, &(bool){false}, error);
     page->from = position.sequence;
-    page->has_more = entries.count > 0 && position.sequence < info.next_sequence;
-    walrus_entries_free(&entries);
+    page->has_more = position.sequence < view.end_sequence;
     return code;
 }
 
@@ -198,9 +357,7 @@ enum walrus_code walrus_answers_read(struct walrus_topic *topic, const char *gro
         return group_not_found(group, error);
     const struct cursor_key wanted = {topic->id, found->id};
     group_release(found);
-    enum walrus_code code = ensure_topic(log, false, &(struct walrus_node){0}, error);
-    if (code == WALRUS_OK)
-        code = walrus_topic_open(log, walrus_answers_name(log), 0, NULL, &answers, error);
+    enum walrus_code code = open_answers(log, &answers, error);
     if (code == WALRUS_E_NOT_FOUND) {
         page->has_expired = page->from != WALRUS_NO_JOB && page->from > 0;
         page->from = 0;

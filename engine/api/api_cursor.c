@@ -19,6 +19,7 @@
 #include "store/consume/dead_letter.h"
 #include "store/consume/letter_readers.h"
 #include "store/consume/worker_mark.h"
+#include "store/jobs/job_steer.h"
 #include "store/state/log_state.h"
 #include "store/read/read.h"
 #include "store/topic/topic_faults.h"
@@ -52,6 +53,79 @@ enum walrus_code walrus_cursor_close(struct walrus_cursor *cursor, struct walrus
     return code;
 }
 
+/* ---- expired jobs (store/consume/expiry.h) ---- */
+
+/* A take without a limit was not checked for the right to write dead letters, so the group's owner must have it. */
+static bool may_write_letters(struct walrus_log *log, const struct group *group, const char *name)
+{
+    const uint32_t owner = atomic_load(&group->owner);
+    struct walrus_node root = {0};
+    struct walrus_node node = {0};
+    (void)walrus_lookup(log, "", &root, nullptr);
+    if (owner == 0 || owner == root.attributes.uid)
+        return true;
+    if (walrus_lookup(log, name, &node, nullptr) == WALRUS_OK)
+        return node.attributes.uid == owner;
+    return !atomic_load(&log->replica_forwards_dead_letters) &&
+           dead_letter_owner_may_create(log, &(struct walrus_attributes){.uid = owner, .gid = UINT32_MAX}, name);
+}
+
+static enum walrus_code expire_jobs(struct walrus_cursor *cursor, uint64_t first, const char *dead_letter,
+                                    uint64_t *moved, struct walrus_error *error)
+{
+    struct walrus_topic *topic = cursor->shared->topic;
+    struct walrus_queue_settings of_group;
+    if (!dead_letter) {
+        group_queue_settings(log_groups(topic->log), cursor->shared->group, &of_group);
+        dead_letter = of_group.dead_letter;
+        if (dead_letter[0] == '\0' || strcmp(dead_letter, topic->name) == 0 ||
+            !may_write_letters(topic->log, cursor->shared->group, dead_letter))
+            return jobs_expire(cursor, first, nullptr, moved, error);
+    }
+    struct letter_target target = {.kind = LETTER_OF_EXPIRY};
+    struct room_wanted wanted = {.bytes = DEAD_LETTER_ROOM_BYTES};
+    enum walrus_code code = api_open_dead_letter(cursor, dead_letter, &target, error);
+    for (bool tries = code == WALRUS_OK; tries; tries = api_retry(topic->log, &wanted, &code, error))
+        code = jobs_expire(cursor, first, &target, moved, error);
+    walrus_topic_close(target.topic);
+    /* Only consumers can free a full disk, so they must get past the job. The other replicas may have moved it. */
+    if (code == WALRUS_E_NO_SPACE && !topic->log->is_replica && !atomic_load(&topic->log->syncs.any_failed)) {
+        (void)topic_note_fault(topic, code, error, nullptr);
+        return jobs_expire(cursor, first, nullptr, moved, error);
+    }
+    return code;
+}
+
+/* One take or read, for as long as it meets expired jobs. */
+struct expiring {
+    unsigned flags;
+    const char *dead_letter; /* of a take under a limit; otherwise nullptr */
+    unsigned rounds;
+    uint64_t moved;
+};
+
+/* If an expired job has stopped the call with `*code`, finishes that job. True if the call is to be repeated. */
+static bool gets_past_expired(struct walrus_cursor *cursor, struct expiring *call, enum walrus_code *code,
+                              struct walrus_error *error)
+{
+    constexpr unsigned REPLICA_ROUNDS_MAX = 64; /* so that other commands are applied in between */
+    if (*code != WALRUS_E_WOULD_BLOCK || (call->flags & (WALRUS_NONBLOCK | WALRUS_AT_HAND)) != 0)
+        return false;
+    *code = expire_jobs(cursor, error->sequence, call->dead_letter, &call->moved, error);
+    if (*code == WALRUS_OK && cursor->shared->topic->log->is_replica && ++call->rounds == REPLICA_ROUNDS_MAX) {
+        atomic_store(&cursor->is_searching, true);
+        return false;
+    }
+    return *code == WALRUS_OK;
+}
+
+uint64_t walrus_cursor_count_expired(struct walrus_cursor *cursor)
+{
+    return atomic_load(&cursor->expired_letters) == 0 ? 0 : atomic_exchange(&cursor->expired_letters, 0);
+}
+
+/* ---- reading and taking ---- */
+
 enum walrus_code walrus_cursor_read(struct walrus_cursor *cursor, const struct walrus_read_limits *limits,
                                     unsigned flags, struct walrus_entries *entries, struct walrus_error *error)
 {
@@ -68,7 +142,12 @@ enum walrus_code walrus_cursor_read(struct walrus_cursor *cursor, const struct w
     struct walrus_error own;
     struct walrus_topic *topic = cursor->shared->topic;
     PROBE3(read_begin, topic->id, topic->name, flags & WALRUS_PEEK ? PROBE_READ_PEEK : PROBE_READ_CURSOR);
-    code = entries_outcome(entries, cursor_read(cursor, limits, flags, entries, &own));
+    struct expiring expiring = {flags};
+    do
+        code = entries_outcome(entries, cursor_read(cursor, limits, flags, entries, &own));
+    while (gets_past_expired(cursor, &expiring, &code, &own));
+    if (expiring.moved > 0)
+        atomic_fetch_add(&cursor->expired_letters, expiring.moved);
     PROBE4(read_end, topic->id, entries->count, entries_stream_bytes(entries), code);
     return topic_note_fault(topic, code, &own, error);
 }
@@ -154,7 +233,12 @@ enum walrus_code walrus_cursor_take(struct walrus_cursor *cursor, const struct w
         return entries_outcome(entries, code);
     const struct take_terms terms = {.lease_ms = lease_ms};
     PROBE3(read_begin, topic->id, topic->name, PROBE_READ_TAKE);
-    code = entries_outcome(entries, cursor_take(cursor, limits, flags, &terms, entries, NULL, &own));
+    struct expiring expiring = {flags};
+    do
+        code = entries_outcome(entries, cursor_take(cursor, limits, flags, &terms, entries, NULL, &own));
+    while (gets_past_expired(cursor, &expiring, &code, &own));
+    if (expiring.moved > 0)
+        atomic_fetch_add(&cursor->expired_letters, expiring.moved);
     PROBE4(read_end, topic->id, entries->count, entries_stream_bytes(entries), code);
     return topic_note_fault(topic, code, &own, error);
 }
@@ -317,9 +401,12 @@ enum walrus_code walrus_cursor_take_jobs(struct walrus_cursor *cursor, const str
     api_prepare_timer(topic->log);
     worker_mark_set(cursor->shared, (flags & (WALRUS_NONBLOCK | WALRUS_AT_HAND)) == 0);
     PROBE3(read_begin, topic->id, topic->name, PROBE_READ_TAKE);
+    struct expiring expiring = {flags, terms.max_deliveries > 0 ? settings->dead_letter : nullptr};
     while (code == WALRUS_OK) {
         uint64_t exhausted = NOTHING_EXHAUSTED;
         code = cursor_take(cursor, limits, flags, &terms, entries, &exhausted, &own);
+        if (gets_past_expired(cursor, &expiring, &code, &own))
+            continue;
         if (exhausted == NOTHING_EXHAUSTED)
             break;
         struct exhausted_jobs job = {exhausted, exhausted + 1, terms.max_deliveries};
@@ -331,6 +418,7 @@ enum walrus_code walrus_cursor_take_jobs(struct walrus_cursor *cursor, const str
             code = WALRUS_OK;
         }
     }
+    *moved += expiring.moved;
     code = entries_outcome(entries, code);
     PROBE4(read_end, topic->id, entries->count, entries_stream_bytes(entries), code);
     return topic_note_fault(topic, code, &own, error);
@@ -385,6 +473,8 @@ enum walrus_code walrus_cursor_retry(struct walrus_cursor *cursor, uint64_t sequ
     uint64_t moved = 0;
     enum walrus_code code = resolve_settings(cursor, &settings, &stored, &jobs.max_deliveries, error);
     terms.max_deliveries = jobs.max_deliveries;
+    if (code == WALRUS_OK && count == 1 && detail)
+        dead_letter_note_reason(cursor, sequence, detail);
     if (code == WALRUS_OK)
         code = give_back_once(cursor, &jobs, &terms, &moved, error);
     if (code == WALRUS_OK && jobs.max_deliveries > 0 && dead_letter_is_due(cursor, &jobs)) {
@@ -472,7 +562,7 @@ enum walrus_code walrus_cursor_redrive(struct walrus_cursor *cursor, const struc
     if (api_check_runs(runs, run_count, error) != WALRUS_OK)
         return WALRUS_E_INVALID;
     struct walrus_topic *topic = cursor->shared->topic;
-    struct letter_target origin = {.is_redrive = true};
+    struct letter_target origin = {.kind = LETTER_GOES_BACK};
     struct room_wanted wanted = {.bytes = DEAD_LETTER_ROOM_BYTES};
     struct walrus_error own;
     uint64_t copies = 0;

@@ -71,20 +71,33 @@ bool walrus_metadata_find(struct walrus_slice metadata, enum walrus_field_kind k
     return found;
 }
 
+static enum walrus_code read_time(struct walrus_slice metadata, const char *name, uint64_t appended_ns,
+                                  uint64_t *time_ns, struct walrus_error *error)
+{
+    enum not_before_verdict verdict = time_header_read(metadata, name, appended_ns, time_ns);
+    if (verdict == NOT_BEFORE_MALFORMED)
+        return error_set(error, WALRUS_E_INVALID, EINVAL,
+                         "the header %s must be a time such as 2026-01-31T12:00:00Z or @1769860800", name);
+    if (verdict == NOT_BEFORE_TOO_LATE)
+        return error_set(error, WALRUS_E_INVALID, EINVAL, "the time in the header %s is more than %u days ahead", name,
+                         NOT_BEFORE_DAYS_MAX);
+    return WALRUS_OK;
+}
+
 enum walrus_code walrus_metadata_not_before(struct walrus_slice metadata, uint64_t appended_ns, uint64_t *due_ns,
                                             struct walrus_error *error)
 {
     if (!due_ns || is_missing(metadata))
         return error_set(error, WALRUS_E_INVALID, 0, "'due_ns' and the metadata's data must not be NULL");
-    enum not_before_verdict verdict = not_before_read(metadata, appended_ns, due_ns);
-    if (verdict == NOT_BEFORE_MALFORMED)
-        return error_set(error, WALRUS_E_INVALID, EINVAL,
-                         "the header " WALRUS_NOT_BEFORE " must be a time such as 2026-01-31T12:00:00Z or @1769860800");
-    if (verdict == NOT_BEFORE_TOO_LATE)
-        return error_set(error, WALRUS_E_INVALID, EINVAL,
-                         "the time in the header " WALRUS_NOT_BEFORE " is more than %u days ahead",
-                         NOT_BEFORE_DAYS_MAX);
-    return WALRUS_OK;
+    return read_time(metadata, WALRUS_NOT_BEFORE, appended_ns, due_ns, error);
+}
+
+enum walrus_code walrus_metadata_check_expiry(struct walrus_slice metadata, uint64_t appended_ns,
+                                              struct walrus_error *error)
+{
+    if (!metadata_may_have_header(metadata, sizeof WALRUS_EXPIRES - 1))
+        return WALRUS_OK;
+    return read_time(metadata, WALRUS_EXPIRES, appended_ns, &(uint64_t){0}, error);
 }
 
 struct walrus_slice walrus_entry_metadata(const struct walrus_entry *entry)

@@ -12,7 +12,7 @@ enum walrus_code walrus_watch_create(struct walrus_topic *topic, void (*wake)(vo
     if (!topic || !wake || !watch)
         return error_set(error, WALRUS_E_INVALID, 0, "the topic, the function or the pointer for the watch is NULL");
     struct walrus_watch *made = malloc(sizeof(*made));
-    if (!made || !watch_add(made, topic, wake, context)) {
+    if (!made || !watch_add(made, topic, nullptr, wake, context)) {
         free(made);
         return error_set(error, WALRUS_E_NO_MEMORY, 0, "watch of '%s': out of memory", topic->name);
     }

@@ -158,14 +158,14 @@ static inline bool is_named(const struct walrus_field *field, const char *name)
     return field->name.length == strlen(name) && memcmp(field->name.data, name, strlen(name)) == 0;
 }
 
-bool metadata_find_not_before(struct walrus_slice metadata, struct walrus_slice *value)
+bool metadata_find_job_header(struct walrus_slice metadata, const char *name, struct walrus_slice *value)
 {
     bool is_found = false;
     for (struct walrus_slice bytes = take_field(&metadata); bytes.length > 0; bytes = take_field(&metadata)) {
         struct walrus_field field;
         if (!decode_field(bytes, &field) || field.kind != WALRUS_FIELD_HEADER)
             continue;
-        if (is_named(&field, WALRUS_NOT_BEFORE)) {
+        if (is_named(&field, name)) {
             is_found = true;
             *value = field.value;
         } else if (is_named(&field, "walrus.reason")) {

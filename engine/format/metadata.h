@@ -28,10 +28,10 @@ bool metadata_add(uint8_t *buffer, size_t size, size_t *length, const struct wal
 bool metadata_next(struct walrus_slice *rest, struct walrus_field *field);
 
 /*
- * Finds the value of the last header WALRUS_NOT_BEFORE. One that is followed by the reason of a dead letter was meant
- * for the original job, and does not count.
+ * Finds the value of the last header `name`. One that is followed by the reason of a dead letter was meant for the
+ * original job, and does not count.
  */
-bool metadata_find_not_before(struct walrus_slice metadata, struct walrus_slice *value);
+bool metadata_find_job_header(struct walrus_slice metadata, const char *name, struct walrus_slice *value);
 
 /* A quick test before a search for a header. False: no field's body starts with the length of that header's name. */
 static inline bool metadata_may_have_header(struct walrus_slice metadata, size_t name_bytes)

@@ -92,13 +92,14 @@ static bool take_seconds(struct text *text, int64_t *seconds, uint64_t *fraction
     return is_valid && take_fraction(text, fraction_ns);
 }
 
-enum not_before_verdict not_before_read(struct walrus_slice metadata, uint64_t appended_ns, uint64_t *due_ns)
+enum not_before_verdict time_header_read(struct walrus_slice metadata, const char *name, uint64_t appended_ns,
+                                         uint64_t *time_ns)
 {
     struct walrus_slice value = NO_METADATA;
     int64_t seconds = 0;
     uint64_t fraction_ns = 0;
-    *due_ns = 0;
-    if (!metadata_find_not_before(metadata, &value))
+    *time_ns = 0;
+    if (!metadata_find_job_header(metadata, name, &value))
         return NOT_BEFORE_OK;
     if (value.length == 0)
         return NOT_BEFORE_MALFORMED;
@@ -110,6 +111,6 @@ enum not_before_verdict not_before_read(struct walrus_slice metadata, uint64_t a
     uint64_t latest = appended_ns / SECOND_NS + (uint64_t)NOT_BEFORE_DAYS_MAX * DAY_SECONDS;
     if ((uint64_t)seconds > min_u64(latest, INT64_MAX / SECOND_NS - 1))
         return NOT_BEFORE_TOO_LATE;
-    *due_ns = (uint64_t)seconds * SECOND_NS + fraction_ns;
+    *time_ns = (uint64_t)seconds * SECOND_NS + fraction_ns;
     return NOT_BEFORE_OK;
 }

@@ -1,14 +1,15 @@
 /*
  * control_calls.c - executes one call of the control socket.
  *
- * Apart from HELLO, WATCH_LOG and named requests, every call is decoded into a request (request.h). request_execute()
- * runs it, unless it waits.
+ * Apart from HELLO, WATCH_LOG, AWAIT_JOB and named requests, every call is decoded into a request (request.h).
+ * request_execute() runs it, unless it waits.
  *
  * A wait ends early when the client sends anything or goes. During a restart it gets no reply, and the next daemon
  * executes the call again.
  */
 #include <errno.h>
 #include <poll.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <sys/eventfd.h>
 #include <sys/param.h>
@@ -19,6 +20,7 @@
 #include "service/base/clock.h"
 #include "service/base/spare.h"
 #include "service/control/control_session.h"
+#include "service/core/outcomes.h"
 #include "service/request/reply.h"
 
 #define LIST_PART_BYTES ((size_t)256 << 10) /* a long list is sent in parts of about this size */
@@ -119,6 +121,29 @@ static enum walrus_code watch_log(struct control_session *session, struct walrus
     }
     log_watchers_remove(&server->log_watchers, server->service, &watcher);
     close(watcher.wake_fd);
+    return code;
+}
+
+static enum walrus_code await_job(struct control_session *session, struct wire_reader *body, struct walrus_error *error)
+{
+    struct service_topic *topic = handles_topic(&session->handles, wire_number(body));
+    struct service_watch *watch = nullptr;
+    struct walrus_awaited_job job = {0};
+    (void)snprintf(job.group, sizeof job.group, "%s", row_get_text(body));
+    job.sequence = wire_number(body);
+    job.until_failure = wire_number(body) != 0;
+    const uint64_t timeout_ms = wire_number(body);
+    if (body->failed || body->left != 0 || topic == nullptr)
+        return request_fail_malformed(error);
+    int wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    if (wake_fd < 0)
+        return service_fail(error, WALRUS_E_NO_MEMORY, errno,
+                            "cannot wait for a job: the daemon is out of descriptors");
+    enum walrus_code code = service_watch_job(topic, &job, wake_eventfd, &wake_fd, &watch, error);
+    if (code == WALRUS_OK)
+        (void)await_change(session, wake_fd, (int)MIN(timeout_ms, POLL_MS_MAX));
+    service_watch_destroy(watch);
+    close(wake_fd);
     return code;
 }
 
@@ -225,6 +250,8 @@ enum walrus_code control_execute(struct control_session *session, uint32_t call,
         return answer_named(session, &body, error);
     if (call == CONTROL_WATCH_LOG)
         return watch_log(session, error);
+    if (call == CONTROL_AWAIT_JOB)
+        return await_job(session, &body, error);
     if (call != CONTROL_OPERATE)
         return service_fail(error, WALRUS_E_VERSION, EPROTONOSUPPORT,
                             "this program is too old for the daemon, which is version %s; upgrade it",

@@ -40,6 +40,11 @@ static const struct service_backend socket_backend = {.reads = &socket_reads,
                                                       .request = send_named_request,
                                                       .close = close_service};
 
+struct socket_connection *socket_of(const struct service *service)
+{
+    return service->backend == &socket_backend ? service->own : nullptr;
+}
+
 enum walrus_code service_open_served(const struct walrus_options *options, struct service **service,
                                      struct walrus_error *error)
 {

@@ -7,17 +7,23 @@
 #include "service/control/control_message.h"
 #include "service/request/connection.h"
 
+struct service;
+
 struct socket_connection {
     struct connection connection; /* first, so that either can stand for the other */
     char *directory;              /* of the log */
     bool by_parts;                /* each part of a reply is received by itself */
     bool has_room_for_watch;      /* at the HELLO, a watch would not have taken the place of a client */
+    uint64_t first_unknown_call;  /* of the daemon */
 };
 
 /* Connects to the daemon that serves the log in data_dir[/key]. WALRUS_E_NOT_FOUND if there is none. */
 enum walrus_code socket_open(const struct walrus_options *options, struct socket_connection **opened,
                              struct walrus_error *error);
 void socket_close(struct socket_connection *own);
+
+/* The connection of a service that goes through the control socket, or else nullptr. */
+struct socket_connection *socket_of(const struct service *service);
 
 /* The process that serves the log in the directory; 0 if none does, or it cannot be asked. */
 pid_t socket_find_daemon(const char *directory);

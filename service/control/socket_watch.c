@@ -2,9 +2,12 @@
 #include "service/control/socket_watch.h"
 
 #include <errno.h>
+#include <poll.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <sys/socket.h>
+
+#include <walrus/walrus_calls.h>
 
 #include "service/control/socket_calls.h"
 #include "service/request/connection_calls.h"
@@ -118,6 +121,31 @@ enum walrus_code socket_watch_log(const struct walrus_options *options, struct l
                                   void (*wake)(void *context), void *context, void **own, struct walrus_error *error)
 {
     return create(options, NULL, changes, wake, context, own, error);
+}
+
+bool socket_await_job(struct service_topic *topic, const struct walrus_awaited_job *job, uint32_t ms,
+                      bool (*goes_on)(void))
+{
+    constexpr int LOOK_MS = 1000;
+    struct socket_connection *own = socket_of(topic->service);
+    struct control_header header = {0};
+    if (own == nullptr || own->first_unknown_call <= CONTROL_AWAIT_JOB || own->connection.broken)
+        return false;
+    struct buffer *request = connection_begin(&own->connection);
+    struct pollfd reply = {.fd = own->connection.fd, .events = POLLIN};
+    wire_put_number(request, topic->number);
+    row_put_text(request, job->group);
+    wire_put_number(request, job->sequence);
+    wire_put_number(request, job->until_failure);
+    wire_put_number(request, ms);
+    int status = request->failed ? ENOMEM : control_send(reply.fd, CONTROL_AWAIT_JOB, 0, request, nullptr, 0);
+    while (status == 0 && poll(&reply, 1, LOOK_MS) <= 0)
+        status = goes_on() ? 0 : ECANCELED;
+    if (status == 0)
+        status = socket_receive(own, &header);
+    if (status != 0)
+        (void)connection_break(&own->connection, status, nullptr);
+    return status == 0 && header.kind == WALRUS_OK;
 }
 
 bool socket_watch_has_ended(const void *own)

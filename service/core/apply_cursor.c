@@ -222,9 +222,13 @@ static enum walrus_code change_cursor(struct walrus_log *log, const struct mutat
     enum walrus_code code;
     switch (mutation->kind) {
     case MUTATION_CURSOR_READ:
-        return walrus_cursor_read(cursor, &mutation->limits, mutation->flags, entries, error);
+        code = walrus_cursor_read(cursor, &mutation->limits, mutation->flags, entries, error);
+        *affected = walrus_cursor_count_expired(cursor);
+        return code;
     case MUTATION_CURSOR_TAKE:
-        return walrus_cursor_take(cursor, &mutation->limits, mutation->flags, mutation->lease_ms, entries, error);
+        code = walrus_cursor_take(cursor, &mutation->limits, mutation->flags, mutation->lease_ms, entries, error);
+        *affected = walrus_cursor_count_expired(cursor);
+        return code;
     case MUTATION_ACKNOWLEDGE:
         if (mutation->pending != NULL)
             return walrus_cursor_acknowledge_start(cursor, mutation->sequence, mutation->count,
@@ -339,7 +343,8 @@ static void tell_dead_letters(struct service *service, const struct mutation *mu
 {
     struct walrus_queue_settings settings;
     const char *name = mutation->other_name;
-    if (!mutation_names_target(mutation) && !mutation->has_queue)
+    /* Without a limit, a take moves only expired jobs, and those go to the group's topic. */
+    if (!mutation_names_target(mutation) && (!mutation->has_queue || mutation->max_deliveries == 0))
         name = walrus_group_get_queue(service->log, group, &settings, NULL) == WALRUS_OK ? settings.dead_letter : NULL;
     if (name != NULL)
         tell_appended(service, mutation, name, count);

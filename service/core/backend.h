@@ -30,6 +30,8 @@ struct service_cursor {
     struct started_ack *started_ack; /* between service_cursor_ack_start() and its completion, or NULL */
 };
 
+struct walrus_awaited_job;
+
 struct service_watch {
     struct service *service;
     void *own; /* the back end's */
@@ -45,6 +47,9 @@ struct service_reads {
     void (*watch_destroy)(void *own);
     /* Sets topic->linger. NULL where the log is in another process, which then decides by itself. */
     void (*topic_linger)(struct service_topic *topic, enum walrus_linger linger);
+    /* As watch_create, for one job. nullptr where the log is in another process. */
+    enum walrus_code (*watch_job)(struct service_topic *topic, const struct walrus_awaited_job *job,
+                                  void (*wake)(void *context), void *context, void **own, struct walrus_error *error);
 };
 
 enum submit_outcome {

@@ -142,6 +142,15 @@ static enum walrus_code watch_create(struct service_topic *topic, void (*wake)(v
     return code;
 }
 
+static enum walrus_code watch_job(struct service_topic *topic, const struct walrus_awaited_job *job,
+                                  void (*wake)(void *context), void *context, void **own, struct walrus_error *error)
+{
+    struct walrus_watch *watch = nullptr;
+    enum walrus_code code = walrus_job_watch_create(topic->engine, job, wake, context, &watch, error);
+    *own = watch;
+    return code;
+}
+
 static void watch_destroy(void *own)
 {
     walrus_watch_destroy(own);
@@ -706,6 +715,9 @@ static enum walrus_code local_query(struct service *service, struct query *query
         return list_jobs(topic, query, error);
     case QUERY_OUTCOMES:
         return outcomes_answer(topic, query, error);
+    case QUERY_CALL_FIND:
+        *(uint64_t *)query->row = query->start;
+        return walrus_call_find(topic, query->name, query->row, error);
     case QUERY_WORKERS:
         return walrus_workers_list(topic, query->name, pass_worker, query, error);
     case QUERY_CURSOR_LIST:
@@ -717,7 +729,8 @@ static enum walrus_code local_query(struct service *service, struct query *query
 
 /* ---- the back end ------------------------------------------------------------------------------------------------ */
 
-const struct service_reads local_reads = {local_query, topic_close, watch_create, watch_destroy, topic_linger};
+const struct service_reads local_reads = {local_query,   topic_close,  watch_create,
+                                          watch_destroy, topic_linger, watch_job};
 
 void local_set_directory(struct service *service, const char *directory)
 {

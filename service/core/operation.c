@@ -242,6 +242,8 @@ static const struct operation_type operations[OPERATIONS_END] = {
     READ(OUTCOMES) = {"tell how jobs have ended", RIGHT_READ,
                       FIELD_TOPIC | FIELD_NAME | FIELD_FLAGS | FIELD_START | FIELD_COUNT, RESULT_ROWS,
                       .barrier = BARRIER_NAMES, &row_outcome, READ_RULES(READ, HANDLE)},
+    READ(CALL_FIND) = {"find a call by its id", RIGHT_READ, FIELD_TOPIC | FIELD_NAME | FIELD_START, RESULT_ROW,
+                       .barrier = BARRIER_NAMES, &row_number, READ_RULES(READ, HANDLE)},
     READ(TOPIC_SPACE) = {"report on a topic's space", RIGHT_ANY, FIELD_TOPIC, RESULT_ROW, .row = &row_blocks,
                          READ_RULES(REACH, HANDLE)},
     READ(TOPIC_LOCATE) = {"find a topic by its id", RIGHT_READ, FIELD_START, RESULT_ROWS, .barrier = BARRIER_NAMES,
@@ -512,6 +514,15 @@ static struct level_need need_of_settings(const struct mutation *mutation)
     return need;
 }
 
+static bool has_expiring_job(const struct mutation *mutation)
+{
+    for (uint64_t i = 0; mutation->has_metadata && i < mutation->count; i++) {
+        if (walrus_metadata_find(mutation->metadata[i], WALRUS_FIELD_HEADER, WALRUS_EXPIRES, &(struct walrus_field){0}))
+            return true;
+    }
+    return false;
+}
+
 /* The highest level that the mutation needs. Among equal needs, the last one names the action. */
 static struct level_need need_of(const struct mutation *mutation)
 {
@@ -525,7 +536,7 @@ static struct level_need need_of(const struct mutation *mutation)
         if (field->need.level >= need.level && has_field(mutation, field))
             need = field->need;
     }
-    return need;
+    return has_expiring_job(mutation) ? (struct level_need){LEVEL_8, "add a job that expires"} : need;
 }
 
 enum walrus_code mutation_check_level(const struct mutation *mutation, uint64_t level, struct walrus_error *error)

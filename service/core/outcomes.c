@@ -14,23 +14,58 @@ static void pass_answer(uint64_t job, struct walrus_slice answer, void *context)
     (void)query->visit(&(struct outcome_row){.kind = ROW_ANSWER, .first = job, .text = answer}, query->context);
 }
 
-/* The outcomes are read first, because a job may get its answer and end at any moment. */
+/*
+ * Each of a thousand callers would read the answers of all the others. So a caller with one job passes over what was
+ * stored while its job waited, and searches from the end once the job has succeeded.
+ */
+static enum walrus_code read_answers(struct walrus_topic *topic, const struct query *query,
+                                     const struct walrus_ended_jobs *first, uint64_t end_before,
+                                     struct walrus_answer_page *page, struct walrus_error *error)
+{
+    const bool is_single = query->flags == 1;
+    const bool is_running = first->outcome == WALRUS_UNFINISHED && first->state == WALRUS_JOB_HELD;
+    if (is_single && first->outcome != WALRUS_SUCCEEDED && first->outcome != WALRUS_FORGOTTEN && !is_running) {
+        page->from = end_before;
+        return WALRUS_OK;
+    }
+    if (is_single && is_running && page->from == 0) /* it has come late, and would read all answers that are kept */
+        return WALRUS_OK;
+    page->from_end = is_single && !is_running;
+    return walrus_answers_read(topic, query->name, page, error);
+}
+
+static void describe_unfinished(const struct walrus_ended_jobs *job, struct outcome_row *last)
+{
+    last->end = job->expires_in_ns;
+    last->text = (struct walrus_slice){job->reason, strlen(job->reason)};
+    if (job->failures > 0)
+        last->outcome = STANDS_FAILED;
+    else if (job->state == WALRUS_JOB_READY)
+        last->outcome = STANDS_UNTAKEN;
+}
+
+/* The outcomes are read before the answers, because a job may get its answer and end at any moment. */
 enum walrus_code outcomes_answer(struct walrus_topic *topic, const struct query *query, struct walrus_error *error)
 {
     const struct walrus_run jobs = {query->start, query->start + query->flags};
+    const bool wants_answers = query->count != OUTCOMES_WITHOUT_ANSWERS;
     struct walrus_answer_page page = {jobs, query->count, .visit = pass_answer, .context = (void *)query};
-    struct walrus_ended_jobs *ended = malloc(ENDED_ROWS_MAX * sizeof *ended);
+    struct walrus_answer_page before = {.from = WALRUS_NO_JOB};
+    struct walrus_ended_jobs *ended = calloc(ENDED_ROWS_MAX, sizeof *ended);
     enum walrus_code code = WALRUS_OK;
     size_t count = 0;
     if (ended == NULL)
         return service_fail_memory(error, "tell how jobs have ended");
-    for (uint64_t at = jobs.first; at < jobs.end && count < ENDED_ROWS_MAX; at = ended[count++].run.end) {
+    if (wants_answers && query->flags == 1)
+        code = walrus_answers_read(topic, query->name, &before, error);
+    for (uint64_t at = jobs.first; code == WALRUS_OK && at < jobs.end && count < ENDED_ROWS_MAX;
+         at = ended[count++].run.end) {
         code = walrus_job_outcome(topic, query->name, at, &ended[count], error);
         if (code != WALRUS_OK || ended[count].outcome == WALRUS_UNFINISHED)
             break;
     }
-    if (code == WALRUS_OK && page.from != OUTCOMES_WITHOUT_ANSWERS)
-        code = walrus_answers_read(topic, query->name, &page, error);
+    if (code == WALRUS_OK && wants_answers)
+        code = read_answers(topic, query, ended, before.from, &page, error);
     for (size_t i = 0; code == WALRUS_OK && !page.has_more && i < count; i++) {
         const struct outcome_row row = {ROW_ENDED,
                                         ended[i].outcome,
@@ -39,10 +74,12 @@ enum walrus_code outcomes_answer(struct walrus_topic *topic, const struct query 
                                         {ended[i].reason, strlen(ended[i].reason)}};
         (void)query->visit(&row, query->context);
     }
-    const struct outcome_row last = {.kind = ROW_LAST,
-                                     .first = page.from,
-                                     .has_more = page.has_more || count == ENDED_ROWS_MAX,
-                                     .has_expired = page.has_expired};
+    struct outcome_row last = {.kind = ROW_LAST,
+                               .first = page.from,
+                               .has_more = page.has_more || count == ENDED_ROWS_MAX,
+                               .has_expired = page.has_expired};
+    if (ended->outcome == WALRUS_UNFINISHED)
+        describe_unfinished(ended, &last);
     if (code == WALRUS_OK)
         (void)query->visit(&last, query->context);
     free(ended);
@@ -56,6 +93,8 @@ const char *outcome_text(enum walrus_outcome outcome)
         return "became a dead letter";
     case WALRUS_CANCELLED:
         return "was cancelled";
+    case WALRUS_EXPIRED:
+        return "has expired";
     case WALRUS_SKIPPED:
         return "was skipped by a move of the cursor";
     case WALRUS_REMOVED:

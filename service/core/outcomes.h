@@ -10,13 +10,16 @@ struct query;
 
 enum outcome_row_kind { ROW_ANSWER, ROW_ENDED, ROW_LAST };
 
+/* How the first job stands while it is unfinished. These bits are the `outcome` of the last row. */
+enum job_standing : uint32_t { STANDS_UNTAKEN = 1 << 0, STANDS_FAILED = 1 << 1 };
+
 /* A row of QUERY_OUTCOMES. The answers come first, so a job's answer never comes after its outcome. */
 struct outcome_row {
     uint32_t kind;
     uint32_t outcome;         /* enum walrus_outcome */
     uint64_t first;           /* a job; in the last row, the next place in the answers */
-    uint64_t end;             /* of the jobs with that outcome */
-    struct walrus_slice text; /* the answer, or the reason */
+    uint64_t end;             /* of the jobs with that outcome; in the last row, `expires_in_ns` of the first job */
+    struct walrus_slice text; /* the answer, or the reason; in the last row, that of STANDS_FAILED */
     bool has_more;            /* in the last row: ask again at once */
     bool has_expired;         /* in the last row: see struct walrus_answer_page */
 };
@@ -34,7 +37,16 @@ struct outcome_request {
 enum walrus_code service_outcomes(struct service_topic *topic, const struct outcome_request *request,
                                   struct walrus_error *error);
 
-/* The same for the local back end. */
+/* As walrus_call_find(). */
+enum walrus_code service_call_find(struct service_topic *topic, const char *id, uint64_t *sequence,
+                                   struct walrus_error *error);
+
+/* As walrus_job_watch_create(), but it may also wake in vain. `job` must outlive the watch; nullptr means the topic. */
+enum walrus_code service_watch_job(struct service_topic *topic, const struct walrus_awaited_job *job,
+                                   void (*wake)(void *context), void *context, struct service_watch **watch,
+                                   struct walrus_error *error);
+
+/* service_outcomes() for the local back end. */
 enum walrus_code outcomes_answer(struct walrus_topic *topic, const struct query *query, struct walrus_error *error);
 
 /* Completes "job 7 of 't' ...", for an outcome other than a success. */

@@ -59,6 +59,7 @@ enum query_kind {
     QUERY_COPY_PLACE = 51,   /* see copy.h */
     QUERY_DIRECTORY_SETTINGS = 52,
     QUERY_SEEK_IN_ERA = 53, /* start: the time; count: the sequence. See walrus_era.h */
+    QUERY_CALL_FIND = 54,   /* name: an id; start: where to look first. See walrus_call_find() */
     QUERY_KIND_END
 };
 

@@ -194,21 +194,32 @@ enum walrus_code service_topic_wait(struct service_topic *topic, uint64_t sequen
     return service_query(topic->service, &wait, READ_FRESH, error);
 }
 
-enum walrus_code service_watch_create(struct service_topic *topic, void (*wake)(void *context), void *context,
-                                      struct service_watch **watch, struct walrus_error *error)
+enum walrus_code service_watch_job(struct service_topic *topic, const struct walrus_awaited_job *job,
+                                   void (*wake)(void *context), void *context, struct service_watch **watch,
+                                   struct walrus_error *error)
 {
+    const struct service_reads *reads = topic->service->backend->reads;
     if (wake == NULL)
         return service_fail(error, WALRUS_E_INVALID, EINVAL, "cannot watch a topic: no function given");
+    if (job != nullptr && reads->watch_job == nullptr)
+        return service_fail(error, WALRUS_E_INVALID, EOPNOTSUPP, "cannot watch a job of a remote log");
     struct service_watch *made = malloc(sizeof *made);
     if (made == NULL)
         return service_fail_memory(error, "watch a topic");
     made->service = topic->service;
-    enum walrus_code code = topic->service->backend->reads->watch_create(topic, wake, context, &made->own, error);
+    enum walrus_code code = job != nullptr ? reads->watch_job(topic, job, wake, context, &made->own, error)
+                                           : reads->watch_create(topic, wake, context, &made->own, error);
     if (code == WALRUS_OK)
         *watch = made;
     else
         free(made);
     return code;
+}
+
+enum walrus_code service_watch_create(struct service_topic *topic, void (*wake)(void *context), void *context,
+                                      struct service_watch **watch, struct walrus_error *error)
+{
+    return service_watch_job(topic, nullptr, wake, context, watch, error);
 }
 
 void service_watch_destroy(struct service_watch *watch)
@@ -522,6 +533,13 @@ enum walrus_code service_read_excerpts(struct service *service, char *const *nam
     read.visit = visit;
     read.context = context;
     return service_query(service, &read, READ_FRESH, error);
+}
+
+enum walrus_code service_call_find(struct service_topic *topic, const char *id, uint64_t *sequence,
+                                   struct walrus_error *error)
+{
+    struct query query = {QUERY_CALL_FIND, .topic = topic, .name = id, .start = *sequence, .row = sequence};
+    return service_query(topic->service, &query, READ_FRESH, error);
 }
 
 enum walrus_code service_outcomes(struct service_topic *topic, const struct outcome_request *request,

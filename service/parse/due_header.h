@@ -1,5 +1,5 @@
 /*
- * due_header.h - the header WALRUS_NOT_BEFORE as people type it.
+ * due_header.h - the headers WALRUS_NOT_BEFORE and WALRUS_EXPIRES as people type them.
  *
  * `date --rfc-3339` prints a space between the date and the time. The stored header needs a T there, because replicas
  * and older versions must read it alike. So text input is corrected before it becomes metadata.
@@ -9,9 +9,15 @@
 
 #include <string.h>
 
-#include <walrus/walrus_metadata.h>
+#include <walrus/walrus_calls.h>
 
 #define DUE_HEADER_TEXT_MAX 64
+
+static inline bool field_is_header(const struct walrus_field *field, const char *name)
+{
+    return field->kind == WALRUS_FIELD_HEADER && field->name.length == strlen(name) &&
+           memcmp(field->name.data, name, field->name.length) == 0;
+}
 
 /* If the field is such a header, points its value at a copy in `room` that has the T. */
 static inline void due_header_correct(struct walrus_field *field, char room[DUE_HEADER_TEXT_MAX])
@@ -19,8 +25,7 @@ static inline void due_header_correct(struct walrus_field *field, char room[DUE_
     const size_t date_length = strlen("2026-01-31");
     const char *value = field->value.data;
 
-    if (field->kind != WALRUS_FIELD_HEADER || field->name.length != strlen(WALRUS_NOT_BEFORE) ||
-        memcmp(field->name.data, WALRUS_NOT_BEFORE, field->name.length) != 0)
+    if (!field_is_header(field, WALRUS_NOT_BEFORE) && !field_is_header(field, WALRUS_EXPIRES))
         return;
     if (field->value.length <= date_length || field->value.length > DUE_HEADER_TEXT_MAX)
         return;

@@ -8,6 +8,7 @@ enum control_call {
     CONTROL_REQUEST = 43,
     CONTROL_OPERATE = 46,
     CONTROL_WATCH_LOG,
+    CONTROL_AWAIT_JOB,
     CONTROL_CALL_END
 };
 

@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include <walrus/walrus_calls.h>
 #include <walrus/walrus_jobs.h>
 #include <walrus/walrus_metadata.h>
 
@@ -75,6 +76,11 @@ static bool is_due(const struct job_model *model, const struct model_job *job)
 {
     return job->back_hour <= model->hour &&
            (job->deliveries > 0 || job->is_rescheduled || job->due_hour <= model->hour);
+}
+
+static bool has_expired(const struct job_model *model, const struct model_job *job)
+{
+    return job->state == JOB_WAITING && job->expiry_hour != 0 && job->expiry_hour <= model->hour;
 }
 
 static bool is_kept(const struct job_model *model, unsigned key)
@@ -149,6 +155,7 @@ static void start_again(struct job_model *model, size_t sequence)
         struct model_job *job = &model->jobs[i];
         *job = (struct model_job){.key = job->key,
                                   .due_hour = job->due_hour,
+                                  .expiry_hour = job->expiry_hour,
                                   .state = i < sequence ? JOB_FINISHED : JOB_WAITING,
                                   .is_promised = i < sequence};
     }
@@ -210,6 +217,8 @@ static void note_handed_out(struct job_model *model, size_t sequence, enum way w
 {
     struct model_job *job = &model->jobs[sequence];
     uint32_t deliveries = 0;
+    if (has_expired(model, job))
+        differ(model, "job %zu is handed out though it has EXPIRED", sequence);
     model->handed_out++;
     model->used_tokens++;
     if (way == BY_READ) {
@@ -226,19 +235,61 @@ static void note_handed_out(struct job_model *model, size_t sequence, enum way w
         differ(model, "job %zu has %u deliveries, not %u", sequence, deliveries, job->deliveries);
 }
 
+static uint64_t count_expired_letters(struct job_model *model)
+{
+    struct walrus_topic *letters = NULL;
+    struct walrus_topic_info info = {0};
+    if (walrus_topic_open(model->log, "expired", 0, NULL, &letters, NULL) == WALRUS_OK)
+        (void)succeeds(model, walrus_topic_info(letters, &info, &failure));
+    walrus_topic_close(letters);
+    return info.next_sequence;
+}
+
+/* A call must finish the expired jobs in its way, and may finish others. A caller hears of each in any case. */
+static void note_expired(struct job_model *model, const struct walrus_entries *entries, uint64_t letters_before)
+{
+    uint64_t finished = 0;
+    for (size_t i = model->first; i < model->count; i++) {
+        struct model_job *job = &model->jobs[i];
+        struct walrus_ended_jobs ended;
+        if (!has_expired(model, job) || (entries->count > 0 && i - entries->items->sequence < entries->count))
+            continue;
+        if (succeeds(model, walrus_job_outcome(model->topic, NULL, i, &ended, &failure)) &&
+            ended.outcome != WALRUS_EXPIRED)
+            differ(model, "job %zu has expired, but has the outcome %d", i, ended.outcome);
+        if (cursor_state_of(model->handles[0], i).finished) {
+            job->state = JOB_FINISHED;
+            job->is_promised = true;
+            finished++;
+        }
+    }
+    const uint64_t letters = count_expired_letters(model) - letters_before;
+    if (letters != (model->keeps_expired ? finished : 0))
+        differ(model, "%" PRIu64 " jobs have expired, and %" PRIu64 " became dead letters", finished, letters);
+}
+
 /* Returns the number of jobs. A call may end before the last one that is ready, but must begin with the first. */
 static size_t hand_out(struct job_model *model, enum way way, unsigned holder, size_t most)
 {
     struct walrus_entries entries = {0};
     size_t first = first_ready(model);
     model->held_back += first_in_state(model, model->first, JOB_WAITING) < first;
-    for (size_t i = first; way == BY_READ && i < first + most && i < model->count; i++)
-        model->jobs[i].may_finish = model->jobs[i].state == JOB_WAITING;
+    const uint64_t letters = count_expired_letters(model);
+    size_t left = way == BY_READ ? most : 0;
+    bool may_skip = false; /* an expired job, after which a read goes on with the next ready one */
+    for (size_t i = first; way != BY_PEEK && i < model->count; i++) {
+        struct model_job *job = &model->jobs[i];
+        may_skip |= i == first && has_expired(model, job);
+        job->may_finish = has_expired(model, job) || (job->state == JOB_WAITING && left > 0);
+        left -= left > 0 && !may_skip;
+    }
     const size_t allowed = allowed_jobs(model);
     /* The rate stops a peek from a refused take on, until the log's thread has seen the next token. */
     const bool is_open = allowed > 0 && (way != BY_PEEK || model->limits.rate_entries == 0);
     size_t count = succeeds(model, fetch(model->handles[holder], way, most, &entries)) ? entries.count : 0;
     model->takes++;
+    note_expired(model, &entries, letters);
+    first = first_ready(model);
     if (count > allowed && way != BY_PEEK)
         differ(model, "%zu jobs are handed out, but the group's limits allow %zu", count, allowed);
     if (count == 0 && first < model->count && is_open)
@@ -336,20 +387,27 @@ static void release_lost(struct job_model *model)
 
 /* ---- other calls ---- */
 
-static void append_job(struct job_model *model, unsigned key, unsigned due_hour)
+static void add_hour(struct job_model *model, const char *name, unsigned hour, uint8_t *bytes, size_t size,
+                     size_t *length)
 {
-    uint8_t bytes[64];
     char time[32];
+    struct walrus_field header = {.kind = WALRUS_FIELD_HEADER, .name = {name, strlen(name)}};
+    uint64_t time_ns = model->start_ns + hour * HOUR_NS - HOUR_NS / 2;
+    header.value = (struct walrus_slice){time, (size_t)snprintf(time, sizeof time, "@%" PRIu64, time_ns / 1000000000)};
+    if (hour != 0)
+        (void)succeeds(model, walrus_metadata_add(bytes, size, length, &header, &failure));
+}
+
+static void append_job(struct job_model *model, unsigned key, unsigned due_hour, unsigned expiry_hour)
+{
+    uint8_t bytes[128];
     struct walrus_slice metadata = {bytes, 0};
     const struct walrus_field as_key = {.kind = WALRUS_FIELD_KEY, .value = {&key, sizeof key}};
-    struct walrus_field header = {.kind = WALRUS_FIELD_HEADER, .name = {WALRUS_NOT_BEFORE, strlen(WALRUS_NOT_BEFORE)}};
-    uint64_t due_ns = model->start_ns + due_hour * HOUR_NS - HOUR_NS / 2;
-    header.value = (struct walrus_slice){time, (size_t)snprintf(time, sizeof time, "@%" PRIu64, due_ns / 1000000000)};
     if (key != 0)
         (void)succeeds(model, walrus_metadata_add(bytes, sizeof bytes, &metadata.length, &as_key, &failure));
-    if (due_hour != 0)
-        (void)succeeds(model, walrus_metadata_add(bytes, sizeof bytes, &metadata.length, &header, &failure));
-    model->jobs[model->count++] = (struct model_job){.key = key, .due_hour = due_hour};
+    add_hour(model, WALRUS_NOT_BEFORE, due_hour, bytes, sizeof bytes, &metadata.length);
+    add_hour(model, WALRUS_EXPIRES, expiry_hour, bytes, sizeof bytes, &metadata.length);
+    model->jobs[model->count++] = (struct model_job){.key = key, .due_hour = due_hour, .expiry_hour = expiry_hour};
     (void)succeeds(model, walrus_append_with_metadata(model->topic, &(struct walrus_slice){"job", 3}, &metadata, 1, 0,
                                                       NULL, NULL, &failure));
 }
@@ -360,8 +418,10 @@ static void append(struct job_model *model)
     struct random_source *random = &model->random;
     unsigned key = (unsigned)random_below(random, KEYS + 1);
     bool is_later = random_percent(random, 30);
+    unsigned expiry_hour = random_percent(random, 20) ? model->hour + (unsigned)random_below(random, 3) : 0;
     for (uint64_t left = random_between(random, 1, 3); left > 0 && model->count < JOBS_MAX; left--)
-        append_job(model, key, is_later ? model->hour + (unsigned)random_below(random, LATEST_HOURS + 1) : 0);
+        append_job(model, key, is_later ? model->hour + (unsigned)random_below(random, LATEST_HOURS + 1) : 0,
+                   expiry_hour);
 }
 
 static void change_order(struct job_model *model)
@@ -401,7 +461,8 @@ static void move_and_keep(struct job_model *model)
         model->jobs[i].is_promised = true;
     }
     for (size_t i = to; i < model->count; i++)
-        model->jobs[i] = (struct model_job){.key = model->jobs[i].key, .due_hour = model->jobs[i].due_hour};
+        model->jobs[i] = (struct model_job){
+            .key = model->jobs[i].key, .due_hour = model->jobs[i].due_hour, .expiry_hour = model->jobs[i].expiry_hour};
 }
 
 static struct walrus_run draw_run(struct job_model *model)
@@ -680,6 +741,11 @@ void job_model_begin(struct job_model *model, struct memory_disk *disk, uint64_t
     *model = (struct job_model){.random = {seed}, .start_ns = clock_realtime_ns(), .call = "begin"};
     if (!open_log(model, disk))
         return;
+    model->keeps_expired = random_percent(&model->random, 50);
+    if (model->keeps_expired)
+        (void)succeeds(model,
+                       walrus_group_set_queue(model->log, NULL,
+                                              &(struct walrus_queue_settings){.dead_letter = "expired"}, &failure));
     change_order(model);
     sync_log(model);
     end_call(model);

@@ -1,5 +1,6 @@
 /*
- * job_model.h - one queue whose jobs have keys and due times, as a list that is searched from its start each time.
+ * job_model.h - one queue whose jobs have keys, due times and expiries, as a list that is searched from its start each
+ * time.
  *
  * The model test and the crash explorer make the same random calls with it, on a simulated disk. Time passes in whole
  * hours: the programs wrap clock_gettime(), and the model adds its hours to the clocks of its own thread. Every due
@@ -19,9 +20,10 @@
 enum job_state { JOB_WAITING, JOB_HELD, JOB_FINISHED };
 
 struct model_job {
-    unsigned key;       /* 0: none */
-    unsigned due_hour;  /* by its header */
-    unsigned back_hour; /* by a delay */
+    unsigned key;         /* 0: none */
+    unsigned due_hour;    /* by its header */
+    unsigned expiry_hour; /* likewise; 0: none */
+    unsigned back_hour;   /* by a delay */
     enum job_state state;
     unsigned holder;
     uint64_t take; /* the number of the call that has handed it out */
@@ -40,6 +42,7 @@ struct job_model {
     uint64_t start_ns;                          /* hour 0, since the epoch */
     unsigned hour;
     bool is_ordered;
+    bool keeps_expired; /* as dead letters in the topic "expired" */
     size_t first;
     size_t count;
     size_t durable_count;

@@ -66,5 +66,6 @@ WITHOUT_STEP = {name: reason for reason, names in {
     "only a client of the control socket waits like this; the step wait uses the mount":
     reads("TOPIC_WAIT TOPIC_WATCH"),
     "only the next use of a file that was open during a rename causes it, on some set-ups": reads("TOPIC_LOCATE"),
+    "only a call that is repeated with its id causes it, and no step waits for an answer": reads("CALL_FIND"),
     "no front end asks a daemon for it": changes("SYNC CURSOR_SET TOPIC_DELETE") + reads("CURSOR_LIST"),
 }.items() for name in names}

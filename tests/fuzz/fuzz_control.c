@@ -44,7 +44,7 @@ static struct service *open_service(struct memory_disk *disk)
 static bool waits(uint8_t call, const uint8_t *body, size_t length)
 {
     uint64_t number = call == CONTROL_OPERATE && length >= 8 ? wire_load64(body) : 0;
-    return call == CONTROL_WATCH_LOG || number == READ_OPERATION(QUERY_TOPIC_WAIT) ||
+    return call == CONTROL_WATCH_LOG || call == CONTROL_AWAIT_JOB || number == READ_OPERATION(QUERY_TOPIC_WAIT) ||
            number == READ_OPERATION(QUERY_TOPIC_WATCH);
 }
 

@@ -80,14 +80,19 @@ static void try_options(struct produce_metadata *metadata, struct argp_state *st
 {
     struct walrus_slice entry = {"", 0};
     struct walrus_error error;
+    const uint64_t began_ns = realtime_ns();
     uint64_t due_ns = 0;
 
     if (metadata->has_delay && metadata->has_due_time)
         argp_error(state, "--delay and --at exclude each other");
     if (metadata->is_used &&
         (produce_metadata_add(metadata, 0, &entry, &error) != WALRUS_OK ||
-         walrus_metadata_not_before(*produce_metadata_list(metadata, 1), realtime_ns(), &due_ns, &error) != WALRUS_OK))
+         walrus_metadata_not_before(*produce_metadata_list(metadata, 1), realtime_ns(), &due_ns, &error) != WALRUS_OK ||
+         walrus_metadata_check_expiry(*produce_metadata_list(metadata, 1), realtime_ns(), &error) != WALRUS_OK))
         argp_error(state, "%s", error.message);
+    if (metadata->lifetime_ns != 0 && began_ns + metadata->lifetime_ns <= due_ns)
+        argp_error(state, "the jobs would expire before they are due; --expires counts from now, so let it reach "
+                          "beyond --delay or --at");
     metadata->entry_count = 0;
 }
 
@@ -128,6 +133,10 @@ error_t produce_metadata_parse(const struct cli *cli, struct produce_metadata *m
             cli_duration_option(state, "--delay", argument, 0, UINT64_MAX, "a time such as 30s or 10m");
         metadata->has_delay = true;
         break;
+    case KEY_EXPIRES:
+        metadata->lifetime_ns =
+            cli_duration_option(state, "--expires", argument, 1, INT64_MAX, "a time such as 30s or 10m, from now");
+        break;
     case KEY_AT:
         (void)time_text(time_option_parse_due(cli, state, "--at", argument), metadata->due_time);
         metadata->typed_due_time = argument;
@@ -164,11 +173,10 @@ static struct walrus_slice take_key(const struct produce_metadata *metadata, str
     return (struct walrus_slice){start + mark, length - mark};
 }
 
-static struct walrus_field due_header(const struct produce_metadata *metadata)
+static struct walrus_field time_header(const char *name, const char *time)
 {
-    return (struct walrus_field){.kind = WALRUS_FIELD_HEADER,
-                                 .name = {WALRUS_NOT_BEFORE, strlen(WALRUS_NOT_BEFORE)},
-                                 .value = {metadata->due_time, strlen(metadata->due_time)}};
+    return (struct walrus_field){
+        .kind = WALRUS_FIELD_HEADER, .name = {name, strlen(name)}, .value = {time, strlen(time)}};
 }
 
 static enum walrus_code add_id(struct produce_metadata *metadata, uint8_t *room, size_t size, size_t *length,
@@ -203,17 +211,24 @@ enum walrus_code produce_metadata_add(struct produce_metadata *metadata, size_t 
     /* The input may last for days, so the delay starts anew with each batch. */
     if (index == 0 && metadata->has_delay)
         (void)time_text(realtime_ns() + metadata->delay_ns, metadata->due_time);
+    if (index == 0 && metadata->lifetime_ns != 0)
+        (void)time_text(realtime_ns() + metadata->lifetime_ns, metadata->expiry_time);
     uint8_t *room = buffer_reserve(&metadata->bytes, size);
 
     if (metadata->slices == NULL)
         metadata->slices = calloc(PRODUCE_ENTRIES_MAX, sizeof *metadata->slices);
     if (room == NULL || metadata->slices == NULL)
         return service_fail_memory(error, "add a key and headers");
-    memcpy(room, metadata->headers, length);
+    memcpy(room, metadata->headers, length); /* first, because the last header of a name counts */
     if (metadata->has_delay || metadata->has_due_time) {
-        const struct walrus_field due = due_header(metadata); /* after those of --header, because the last one counts */
+        const struct walrus_field due = time_header(WALRUS_NOT_BEFORE, metadata->due_time);
 
         code = walrus_metadata_add(room, size, &length, &due, error);
+    }
+    if (code == WALRUS_OK && metadata->lifetime_ns != 0) {
+        const struct walrus_field expiry = time_header(WALRUS_EXPIRES, metadata->expiry_time);
+
+        code = walrus_metadata_add(room, size, &length, &expiry, error);
     }
     if (code == WALRUS_OK && metadata->id != NULL)
         code = add_id(metadata, room, size, &length, error);

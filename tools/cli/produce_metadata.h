@@ -21,6 +21,7 @@ enum {
     KEY_DELAY,
     KEY_AT,
     KEY_ID,
+    KEY_EXPIRES,
 };
 
 /* Zero-initialize it, and end it with produce_metadata_free(). */
@@ -41,7 +42,9 @@ struct produce_metadata {
     bool has_delay;
     uint64_t delay_ns;
     bool has_due_time;
-    char due_time[TIME_TEXT_MAX]; /* of --at, or that of the present batch with --delay */
+    char due_time[TIME_TEXT_MAX];    /* of --at, or that of the present batch with --delay */
+    uint64_t lifetime_ns;            /* of --expires; 0: not given */
+    char expiry_time[TIME_TEXT_MAX]; /* of the present batch */
     uint8_t headers[WALRUS_METADATA_BUFFER_BYTES];
     size_t header_bytes;
 

@@ -15,18 +15,25 @@
 
 #define EACH_ENTRIES 32U /* of a batch with --each, because only a new batch notices added partitions */
 
-enum { KEY_WHOLE_FILE = CLI_KEY_PRIVATE, KEY_SYNC, KEY_EACH, KEY_WAIT, KEY_TIMEOUT };
+enum { KEY_WHOLE_FILE = CLI_KEY_PRIVATE, KEY_SYNC, KEY_EACH, KEY_WAIT, KEY_CALL, KEY_TIMEOUT };
 
 static void check_wait(struct produce *produce, struct argp_state *state)
 {
     struct produce_wait *wait = &produce->wait;
 
-    if (!produce->waits && (wait->group[0] != '\0' || wait->until_ns != UINT64_MAX))
-        argp_error(state, "-g and --timeout need --wait");
+    if (wait->prints_sequences && produce->waits)
+        argp_error(state, "--call and --wait exclude each other");
+    if (!produce->waits && wait->until_ns != UINT64_MAX)
+        argp_error(state, "--timeout needs --wait; to limit how long a job may wait for a worker, use --expires");
+    produce->waits |= wait->prints_sequences;
+    if (!produce->waits && wait->group[0] != '\0')
+        argp_error(state, "-g needs --wait or --call");
     if (!produce->waits)
         return;
     if (produce->cli->json)
-        argp_error(state, "--wait cannot be combined with --json: it prints the answers as they are");
+        argp_error(state, "--wait and --call cannot be combined with --json: they print answers or sequences");
+    if (wait->prints_sequences) /* after a power cut, the sequence must not come to mean another caller's job */
+        produce->sync = PRODUCE_SYNC_EACH;
     produce->metadata.is_used = true;
     wait->delimiter = produce->whole_file ? -1 : (uint8_t)produce->delimiter;
 }
@@ -61,6 +68,9 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         return 0;
     case KEY_WAIT:
         produce->waits = true;
+        return 0;
+    case KEY_CALL:
+        produce->wait.prints_sequences = true;
         return 0;
     case 'g':
         if (argument[0] == '\0' || strlen(argument) >= sizeof(produce->wait.group))
@@ -170,7 +180,7 @@ static int run_produce(struct cli *cli, int argc, char **argv)
     if (status == CLI_OK)
         status = produce_all(&produce);
     if (status == CLI_OK && produce.waits)
-        status = await_answers(&produce);
+        status = produce.wait.prints_sequences ? produce.wait.status : await_answers(&produce);
     status = produce_close_topic(&produce, status);
     pipe_input_end_as_told();
     if (status == CLI_OK && cli->json)
@@ -205,8 +215,11 @@ static const struct argp_option produce_options[] = {
     {"at", KEY_AT, "DATE", 0,
      "deliver the entries to consumers only from DATE on, such as +1h, 'tomorrow 09:00', 2026-01-31T12:00:00Z or "
      "@1769860800. Without a zone, DATE is local", 0},
+    {"expires", KEY_EXPIRES, "TIME", 0,
+     "let no worker start a job later than TIME after it was read; it then becomes a dead letter, or is cancelled", 0},
     {"wait", KEY_WAIT, NULL, 0, "wait until workers have finished these jobs, and print their answers in order", 1},
-    {"group", 'g', "GROUP", 0, "with --wait: the workers' group; needed only if several groups use the topic", 1},
+    {"call", KEY_CALL, NULL, 0, "print each job's sequence, with which `walrus job wait --answer` gets its answer later", 1},
+    {"group", 'g', "GROUP", 0, "with --wait or --call: the workers' group; needed only if several groups use the topic", 1},
     {"timeout", KEY_TIMEOUT, "TIME", 0, "with --wait: give up after TIME, with exit code 124; the jobs stay", 1},
     {0},
 };
@@ -227,8 +240,9 @@ const struct command cmd_produce = {
            "the format before it creates the topic, but waits at most a second for the first bytes of a pipe."
            "\n\n--wait begins to wait at the end of the input. An answer is what the job's command has printed, or what "
            "a worker on .work has written after the word `answer`. An answer that is text gets the delimiter if it lacks "
-           "it, except with --whole-file. If a job became a dead letter, or was cancelled or trimmed, produce prints the "
-           "reason and the other answers, and exits with 1."
+           "it, except with --whole-file. If a job became a dead letter, expired, or was cancelled or trimmed, produce prints the "
+           "reason and the other answers, and exits with 1. A call that is repeated with its --id gets the first one's "
+           "answer or sequence. For a partitioned topic, --call prints PARTITION/SEQUENCE."
            "\n\nproduce outlives a crash of the daemon. It looks whether the topic has the append that was under way, and "
            "repeats it if not."
            "\n\nIn a partitioned topic, the hash of an entry's key selects its partition, as in "
@@ -236,7 +250,8 @@ const struct command cmd_produce = {
            "key take turns. To choose a partition, name it: TOPIC/3.\n\nAn "
            "entry's key and headers may have 60 KiB together."
            "\n\n--delay and --at set the header walrus.not-before, at most ten years ahead. The entry is in the topic "
-           "at once, and each group gets it when it is due. A cluster needs level 3.\n\nIf the upstream command holds "
+           "at once, and each group gets it when it is due. --expires sets the header walrus.expires, for which a cluster needs "
+           "level 8.\n\nIf the upstream command holds "
            "the log's lock, as in `walrus consume a | walrus produce b` without "
            "a mount, input is buffered until it exits. If produce is stopped during that wait, it saves the input in "
            "a file and prints the file's name. While no input arrives, produce releases the log, so other commands "

@@ -200,7 +200,7 @@ static enum walrus_code submit(struct produce *produce, struct service_topic *to
 }
 
 static void count_appended(struct produce *produce, uint32_t partition, const struct walrus_slice *entries,
-                           size_t count)
+                           const struct walrus_slice *metadata, size_t count)
 {
     const size_t step = produce->set.is_unique ? 1 : count;
 
@@ -211,8 +211,14 @@ static void count_appended(struct produce *produce, uint32_t partition, const st
         if (sequence == WALRUS_REPEATED && step > 1)
             sequence = WALRUS_NOWHERE;
         produce_route_count(&produce->route, partition, sequence, step);
-        if (produce->waits)
-            produce_wait_add(&produce->wait, produce->wait_queue, sequence, step);
+        if (produce->waits) {
+            uint64_t job = sequence;
+
+            if (sequence == WALRUS_REPEATED && metadata != NULL)
+                job = produce_wait_find_first(&produce->wait, &produce->wait_queue, produce->set.topics[partition],
+                                              metadata[first]);
+            produce_wait_add(&produce->wait, produce->wait_queue, job, step);
+        }
         produce->repeats += sequence == WALRUS_REPEATED;
         if (sequence == WALRUS_REPEATED)
             continue;
@@ -248,7 +254,7 @@ static int append_to(struct produce *produce, uint32_t partition, const struct w
             continue;
         }
         is_repeat = false;
-        count_appended(produce, partition, entries + i, step);
+        count_appended(produce, partition, entries + i, metadata != NULL ? metadata + i : NULL, step);
         i += step;
         /* Partitions take a batch out of order, so input that is saved halfway through has all of it. */
         if (!produce->is_partitioned)

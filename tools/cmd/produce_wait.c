@@ -4,38 +4,36 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/eventfd.h>
 #include <sys/param.h>
-#include <unistd.h>
 
 #include "service/base/array.h"
 #include "service/base/clock.h"
-#include "service/base/outage.h"
 #include "service/base/shell_word.h"
-#include "service/base/wait_scope.h"
+#include "service/core/broker.h"
 #include "service/core/outcomes.h"
 #include "service/parse/binary.h"
 #include "tools/cli/output.h"
-#include "tools/report/topic_sleep.h"
+#include "tools/report/job_waiter.h"
 
-#define EXIT_JOB_FAILED 1
-#define FIRST_PAUSE_US 300U
-#define UNWATCHED_US 20000U /* a watch costs a connection and two threads, so a quick job is polled for */
-#define POLL_MS_MAX 100U
-#define NO_WORKER_NS UINT64_C(3000000000) /* without an answer; then the user is told if the job still lies there */
-#define ALONE_POLL_MS 100                 /* on a log that no daemon serves */
+constexpr uint32_t NO_PARTITION = UINT32_MAX;
 
 struct call {
     uint64_t sequence;
     enum walrus_outcome outcome;
     bool has_answer;
+    bool has_told_failure;
     struct buffer text; /* the answer, or the reason of the failure */
 };
 
 struct call_queue {
     struct topic_identity identity; /* it owns the name */
     struct service_topic *topic;    /* NULL while it is closed */
+    uint32_t partition;
     uint64_t answers_from;
+    uint64_t found_end;     /* after the last job that was found by its id */
+    uint32_t standing;      /* enum job_standing of the first unfinished call, by the last look */
+    uint64_t expires_in_ns; /* likewise */
+    char reason[WALRUS_DETAIL_MAX + 1];
     bool has_more, has_expired;
     struct call *calls; /* ascending */
     size_t count, capacity;
@@ -57,6 +55,14 @@ static int compare_call(const void *sequence, const void *call)
     return (wanted > found) - (wanted < found);
 }
 
+static void note_standing(struct call_queue *queue, const struct outcome_row *last)
+{
+    queue->standing = last->outcome;
+    queue->expires_in_ns = last->end;
+    (void)snprintf(queue->reason, sizeof(queue->reason), "%.*s", (int)last->text.length,
+                   last->text.length > 0 ? (const char *)last->text.data : "");
+}
+
 static int take_row(const void *any_row, void *context)
 {
     const struct outcome_row *row = any_row;
@@ -67,12 +73,14 @@ static int take_row(const void *any_row, void *context)
         queue->answers_from = row->first;
         queue->has_more = row->has_more;
         queue->has_expired |= row->has_expired;
+        note_standing(queue, row);
     } else if (row->kind == ROW_ANSWER) {
         call = bsearch(&row->first, call, queue->count - queue->ended_count, sizeof(*call), compare_call);
-        if (call != NULL && !call->has_answer)
-            buffer_append(&call->text, row->text.data, row->text.length);
-        if (call != NULL)
-            call->has_answer = true;
+        if (call == NULL)
+            return 0;
+        buffer_clear(&call->text); /* a move of the cursor may have run the job again */
+        buffer_append(&call->text, row->text.data, row->text.length);
+        call->has_answer = true;
     } else {
         for (; queue->ended_count < queue->count && call->sequence < row->end; call++, queue->ended_count++) {
             call->outcome = call->has_answer ? WALRUS_SUCCEEDED : row->outcome;
@@ -104,24 +112,59 @@ static const char *group_of(const struct produce_wait *wait)
     return wait->group[0] != '\0' ? wait->group : "default";
 }
 
-static enum walrus_code ask(struct produce_wait *wait, struct call_queue *queue, struct service_topic *topic,
-                            struct walrus_error *error)
+struct unclaimed_jobs {
+    struct call_queue *queue;
+    uint64_t expired_end;
+};
+
+static int take_unclaimed_row(const void *any_row, void *context)
+{
+    const struct outcome_row *row = any_row;
+    struct unclaimed_jobs *jobs = context;
+
+    if (row->kind == ROW_LAST)
+        note_standing(jobs->queue, row);
+    else if (row->outcome == WALRUS_EXPIRED && row->first == jobs->expired_end)
+        jobs->expired_end = row->end;
+    return 0;
+}
+
+/*
+ * Looks for the workers' group. Until there is one, a job can only expire. That is asked first, so it holds if there is
+ * still no group afterwards.
+ */
+static enum walrus_code find_group(struct produce_wait *wait, struct call_queue *queue, struct service_topic *topic,
+                                   struct walrus_run jobs, struct walrus_error *error)
 {
     struct group_search search = {wait->group};
-    enum walrus_code code = wait->group[0] == '\0' ? service_cursor_list(topic, note_group, &search, error) : WALRUS_OK;
-    struct outcome_request request = {
-        .group = group_of(wait), .answers_from = queue->answers_from, .visit = take_row, .context = queue};
+    struct unclaimed_jobs unclaimed = {queue, jobs.first};
+    const struct outcome_request request = {"default", jobs, OUTCOMES_WITHOUT_ANSWERS, take_unclaimed_row, &unclaimed};
+    enum walrus_code code = jobs.end > jobs.first ? service_outcomes(topic, &request, error) : WALRUS_OK;
 
+    if (code == WALRUS_OK)
+        code = service_cursor_list(topic, note_group, &search, error);
     if (search.other[0] != '\0')
         exit(cli_error(wait->cli, CLI_USAGE, "the groups '%s' and '%s' both work on '%s'; choose one with -g%s",
                        wait->group, search.other, queue->identity.name,
-                       wait->job_count > 0 ? " (the jobs were appended)" : ""));
-    /* The first group may come and answer at any moment, so its answers must not be passed over. */
-    if (code != WALRUS_OK || (queue->count > 0 && wait->group[0] == '\0'))
-        return code;
+                       wait->job_count > 0 && !wait->is_fetch ? " (the jobs were appended)" : ""));
+    if (code == WALRUS_OK && wait->group[0] == '\0' && unclaimed.expired_end > jobs.first)
+        (void)take_row(&(struct outcome_row){ROW_ENDED, WALRUS_EXPIRED, jobs.first, unclaimed.expired_end}, queue);
+    return code;
+}
+
+static enum walrus_code ask(struct produce_wait *wait, struct call_queue *queue, struct service_topic *topic,
+                            struct walrus_error *error)
+{
+    struct outcome_request request = {.answers_from = queue->answers_from, .visit = take_row, .context = queue};
+
     if (queue->ended_count < queue->count)
         request.jobs =
             (struct walrus_run){queue->calls[queue->ended_count].sequence, queue->calls[queue->count - 1].sequence + 1};
+    enum walrus_code code = wait->group[0] == '\0' ? find_group(wait, queue, topic, request.jobs, error) : WALRUS_OK;
+    /* The first group may come and answer at any moment, so its answers must not be passed over. */
+    if (code != WALRUS_OK || (queue->count > 0 && wait->group[0] == '\0'))
+        return code;
+    request.group = group_of(wait);
     return service_outcomes(topic, &request, error);
 }
 
@@ -150,6 +193,16 @@ static void refuse_reader(const struct produce_wait *wait, struct service *log)
                        wait->group, SHELL_OPERAND(wait->group)));
 }
 
+/* Returns its index. The queue gets a copy of the name. */
+static uint32_t add_queue(struct produce_wait *wait, struct call_queue added)
+{
+    added.identity.name = strdup(added.identity.name);
+    if (added.identity.name == NULL || !ARRAY_RESERVE(&wait->queues, &wait->queue_capacity, wait->queue_count + 1))
+        fail_memory(wait);
+    wait->queues[wait->queue_count] = added;
+    return (uint32_t)wait->queue_count++;
+}
+
 enum walrus_code produce_wait_prepare(struct produce_wait *wait, const struct topic_set *set, uint32_t partition,
                                       uint32_t *queue, struct walrus_error *error)
 {
@@ -161,18 +214,55 @@ enum walrus_code produce_wait_prepare(struct produce_wait *wait, const struct to
         return code;
     if (wait->queue_count == 0 && wait->group[0] != '\0')
         refuse_reader(wait, set->found.service);
-    for (*queue = 0; *queue < wait->queue_count; ++*queue) {
+    for (*queue = (uint32_t)wait->queue_count; (*queue)-- > 0;) {
         if (is_queue_of(&wait->queues[*queue], &info))
             return WALRUS_OK;
     }
-    struct call_queue added = {{info.id, info.created_ns, service_topic_name(topic)}, .answers_from = WALRUS_NO_JOB};
-    if ((code = ask(wait, &added, topic, error)) != WALRUS_OK)
-        return code;
-    added.identity.name = strdup(added.identity.name);
-    if (added.identity.name == NULL || !ARRAY_RESERVE(&wait->queues, &wait->queue_capacity, wait->queue_count + 1))
+    struct call_queue added = {{info.id, info.created_ns, service_topic_name(topic)},
+                               .partition = set->found.is_directory ? partition : NO_PARTITION,
+                               .answers_from = WALRUS_NO_JOB};
+    if ((code = ask(wait, &added, topic, error)) == WALRUS_OK)
+        *queue = add_queue(wait, added);
+    return code;
+}
+
+uint64_t produce_wait_find_first(struct produce_wait *wait, uint32_t *queue, struct service_topic *topic,
+                                 struct walrus_slice metadata)
+{
+    struct call_queue *of_first = &wait->queues[*queue];
+    struct walrus_field header;
+    struct walrus_error error;
+    uint64_t sequence = of_first->found_end > 0 ? of_first->found_end : WALRUS_NO_JOB;
+
+    if (!walrus_metadata_find(metadata, WALRUS_FIELD_HEADER, WALRUS_ID, &header) || header.value.length == 0)
+        return WALRUS_REPEATED;
+    char *id = strndup(header.value.data, header.value.length);
+    if (id == NULL)
         fail_memory(wait);
-    wait->queues[wait->queue_count++] = added;
-    return WALRUS_OK;
+    const enum walrus_code code = service_call_find(topic, id, &sequence, &error);
+    free(id);
+    if (code != WALRUS_OK)
+        cli_note(wait->cli, "%s", error.message);
+    else if (sequence == WALRUS_NO_JOB)
+        cli_note(wait->cli, "the first call with this id has ended, and neither its job nor an answer is kept");
+    if (code != WALRUS_OK || sequence == WALRUS_NO_JOB)
+        return WALRUS_REPEATED;
+    /* The calls of a queue ascend. */
+    if (of_first->count > 0 && sequence <= of_first->calls[of_first->count - 1].sequence)
+        *queue = add_queue(wait, (struct call_queue){of_first->identity, .partition = of_first->partition});
+    wait->queues[*queue].answers_from = 0;
+    wait->queues[*queue].found_end = sequence + 1;
+    return sequence;
+}
+
+static void print_sequences(const struct call_queue *queue, uint64_t first, size_t count)
+{
+    for (uint64_t sequence = first; sequence < first + count; sequence++) {
+        if (queue->partition != NO_PARTITION)
+            out_printf(&std_out, "%" PRIu32 "/", queue->partition);
+        out_printf(&std_out, "%" PRIu64 "\n", sequence);
+    }
+    (void)out_flush(&std_out);
 }
 
 void produce_wait_add(struct produce_wait *wait, uint32_t queue, uint64_t sequence, size_t count)
@@ -180,8 +270,12 @@ void produce_wait_add(struct produce_wait *wait, uint32_t queue, uint64_t sequen
     struct call_queue *to = &wait->queues[queue];
 
     if (sequence == WALRUS_REPEATED || sequence == WALRUS_NOWHERE) {
-        cli_note(wait->cli, "cannot wait for a job that '%s' has left out as a repeat", to->identity.name);
-        wait->has_failure = true;
+        cli_note(wait->cli, "'%s' has left out a call as a repeat, and cannot give its answer", to->identity.name);
+        wait->status = EXIT_JOB_FAILED;
+        return;
+    }
+    if (wait->prints_sequences) {
+        print_sequences(to, sequence, count);
         return;
     }
     if (!ARRAY_RESERVE(&to->calls, &to->capacity, to->count + count) ||
@@ -198,16 +292,19 @@ void produce_wait_add(struct produce_wait *wait, uint32_t queue, uint64_t sequen
 static void print_call(struct produce_wait *wait, const struct call_queue *queue, struct call *call)
 {
     const struct buffer *text = &call->text;
-    const bool is_lost = call->outcome == WALRUS_SUCCEEDED && !call->has_answer && queue->has_expired;
+    const bool is_lost =
+        call->outcome == WALRUS_SUCCEEDED && !call->has_answer && (queue->has_expired || wait->is_fetch);
 
     if (text->failed)
         fail_memory(wait);
     if (call->outcome != WALRUS_SUCCEEDED || is_lost) {
         (void)out_flush(&std_out);
         cli_note(wait->cli, "job %" PRIu64 " of '%s' %s%s%.*s", call->sequence, queue->identity.name,
-                 is_lost ? "is done, but its answer may have expired" : outcome_text(call->outcome),
+                 is_lost ? "is done, but gave no answer, or its answer is no longer kept" : outcome_text(call->outcome),
                  text->length > 0 ? ": " : "", (int)text->length, text->length > 0 ? text->chars : "");
-        wait->has_failure = true;
+        wait->status = EXIT_JOB_FAILED;
+        if (wait->is_fetch && (is_lost || call->outcome == WALRUS_EXPIRED))
+            wait->status = is_lost ? EXIT_ANSWER_GONE : EXIT_JOB_EXPIRED;
     } else if (text->length > 0) {
         (void)out_write(&std_out, text->bytes, text->length);
         if (wait->delimiter >= 0 && text->bytes[text->length - 1] != wait->delimiter &&
@@ -242,137 +339,118 @@ static enum walrus_code open_queue(struct call_queue *queue, struct service *log
     }
 }
 
-/* Prints jobs until the next one is unfinished. */
-static enum walrus_code advance(struct produce_wait *wait, struct look *look, struct walrus_error *error)
-{
-    enum walrus_code code = look_begin(look, false, error);
+struct waiting {
+    struct job_waiter waiter;
+    struct produce_wait *wait;
+};
 
-    while (code == WALRUS_OK && wait->printed_count < wait->job_count) {
-        struct call_queue *queue = &wait->queues[wait->order[wait->printed_count]];
+static struct call_queue *next_queue(const struct produce_wait *wait)
+{
+    return &wait->queues[wait->order[wait->printed_count]];
+}
+
+/* Tells the user how the next job stands, once for each piece of news. */
+static void tell_standing(struct produce_wait *wait, const struct call_queue *queue, struct call *call)
+{
+    if (queue->standing == STANDS_FAILED && !call->has_told_failure) {
+        call->has_told_failure = true;
+        cli_note(wait->cli, "job %" PRIu64 " of '%s' has failed, and may be tried again%s%s", call->sequence,
+                 queue->identity.name, queue->reason[0] != '\0' ? ": " : "", queue->reason);
+    } else if (queue->standing == STANDS_UNTAKEN && !wait->has_told_of_no_worker &&
+               monotonic_ms() - wait->progress_ms >= JOB_WAITER_PATIENCE_MS) {
+        wait->has_told_of_no_worker = true;
+        cli_note(wait->cli, "still waiting: no worker has taken job %" PRIu64 " of '%s'", call->sequence,
+                 queue->identity.name);
+    }
+}
+
+/* Prints jobs until the next one is unfinished. */
+static enum walrus_code look_at_calls(void *context, struct next_job *next, struct walrus_error *error)
+{
+    const struct waiting *waiting = context;
+    struct produce_wait *wait = waiting->wait;
+    enum walrus_code code = WALRUS_OK;
+
+    while (code == WALRUS_OK && wait->printed_count < wait->job_count && next->topic == NULL) {
+        struct call_queue *queue = next_queue(wait);
+        struct call *call = &queue->calls[queue->printed_count];
 
         if (queue->printed_count < queue->ended_count) {
-            print_call(wait, queue, &queue->calls[queue->printed_count++]);
+            print_call(wait, queue, call);
+            queue->printed_count++;
             wait->printed_count++;
+            wait->progress_ms = monotonic_ms();
             continue;
         }
         if (queue->topic == NULL)
-            code = open_queue(queue, look->log, error);
+            code = open_queue(queue, waiting->waiter.look->log, error);
         if (code == WALRUS_OK)
             code = ask(wait, queue, queue->topic, error);
-        if (queue->printed_count == queue->ended_count && !queue->has_more)
-            break;
+        if (code != WALRUS_OK || queue->printed_count < queue->ended_count || queue->has_more)
+            continue;
+        tell_standing(wait, queue, call);
+        *next = (struct next_job){queue->topic,
+                                  {.sequence = call->sequence, .until_failure = !call->has_told_failure},
+                                  .has_followers = wait->printed_count + 1 < wait->job_count,
+                                  .look_again_ns = queue->expires_in_ns};
+        memcpy(next->job.group, wait->group, sizeof(wait->group));
     }
     (void)out_flush(&std_out);
     return code;
 }
 
-static void close_queues(struct produce_wait *wait, struct topic_sleep *sleep)
+static void close_queues(void *context)
 {
-    topic_sleep_unwatch_all(sleep);
+    const struct produce_wait *wait = ((struct waiting *)context)->wait;
+
     for (size_t i = 0; i < wait->queue_count; i++) {
         service_topic_close(wait->queues[i].topic);
         wait->queues[i].topic = NULL;
     }
 }
 
-struct waiting {
-    struct wait_scope scope; /* the first member, so that gives_up() finds the rest */
-    uint64_t began_ns, until_ns;
-    uint64_t patience_ns; /* from began_ns to the next check for a worker */
-    bool has_told;
-    struct topic_sleep sleep;
-};
-
-/* A request to a remote log waits until a node answers. After the timeout, it only waits out a failover. */
-static int gives_up(struct wait_scope *scope, uint64_t silent_ms)
+/* The sequence that the user gets must outlast a power cut, or it could come to mean another caller's job. */
+static void tell_how_to_fetch(const struct produce_wait *wait)
 {
-    return silent_ms > WAIT_FAILOVER_MS && monotonic_ns() >= ((struct waiting *)scope)->until_ns ? ETIMEDOUT : 0;
-}
-
-static bool is_check_due(const struct waiting *waiting)
-{
-    return !waiting->has_told && monotonic_ns() - waiting->began_ns >= waiting->patience_ns;
-}
-
-static void find_untaken(const struct service_job *job, void *sequence)
-{
-    if (job->state == WALRUS_JOB_READY && job->deliveries == 0)
-        *(uint64_t *)sequence = job->sequence;
-}
-
-/* Looks at the job whose answer comes next. Each check may have to open the log, so they become rarer. */
-static void check_for_worker(const struct produce_wait *wait, struct waiting *waiting)
-{
-    const struct call_queue *queue = &wait->queues[wait->order[wait->printed_count]];
+    const struct call_queue *queue = next_queue(wait);
     const uint64_t sequence = queue->calls[queue->printed_count].sequence;
-    uint64_t untaken = WALRUS_NO_JOB;
-    struct service_job_page page = {.from = sequence, .max_jobs = 1, .visit = find_untaken, .context = &untaken};
+    const bool has_group = wait->group[0] != '\0';
 
-    (void)service_jobs_list(queue->topic, group_of(wait), &page, &(struct walrus_error){0});
-    waiting->patience_ns *= 2;
-    waiting->has_told = untaken == sequence;
-    if (untaken == sequence)
-        cli_note(wait->cli, "still waiting: no worker has taken job %" PRIu64 " of '%s'", sequence,
-                 queue->identity.name);
+    if (queue->topic != NULL)
+        (void)service_topic_sync(queue->topic, &(struct walrus_error){0});
+    cli_note(
+        wait->cli, "job %" PRIu64 " was stored%s; `walrus job wait %s%s%s--answer %s %" PRIu64 "` prints its answer",
+        sequence, wait->printed_count + 1 < wait->job_count ? ", as were the later ones" : "", has_group ? "-g " : "",
+        has_group ? SHELL_WORD(wait->group) : "", has_group ? " " : "", SHELL_OPERAND(queue->identity.name), sequence);
 }
 
-/* Not every back end tells of a finished job, so the pause is always a share of the time so far. */
-static void rest(struct produce_wait *wait, struct waiting *waiting, struct look *look, bool has_looked)
+static int await_calls(struct produce_wait *wait, struct look *look)
 {
-    const uint64_t waited_us = (monotonic_ns() - waiting->began_ns) / 1000;
+    static struct waiting waiting; /* it stays the thread's scope until the log is closed */
 
-    if (!has_looked || !look_is_served(look)) { /* a worker or the next daemon needs the log */
-        close_queues(wait, &waiting->sleep);
-        (void)look_end(look, &(struct walrus_error){0});
-        while (out_idle(&std_out, ALONE_POLL_MS) && monotonic_ns() < wait->until_ns && look_is_same(look) &&
-               !(has_looked && is_check_due(waiting))) {
-        }
-    } else if (waited_us < UNWATCHED_US) {
-        (void)usleep((useconds_t)MAX(FIRST_PAUSE_US, waited_us / 3));
-    } else {
-        topic_sleep_note_look(&waiting->sleep, false);
-        (void)topic_sleep_watch(&waiting->sleep, wait->queues[wait->order[wait->printed_count]].topic);
-        (void)topic_sleep_wait(&waiting->sleep, (int)MIN(waited_us / 3000, POLL_MS_MAX));
-    }
-}
+    waiting = (struct waiting){{.cli = wait->cli,
+                                .look = look,
+                                .until_ns = wait->until_ns,
+                                .look_at_jobs = look_at_calls,
+                                .close_topics = close_queues,
+                                .context = &waiting},
+                               wait};
+    wait->progress_ms = monotonic_ms();
+    job_waiter_begin(&waiting.waiter);
+    const int status = wait->job_count > 0 ? job_waiter_run(&waiting.waiter) : CLI_OK;
+    const size_t left = wait->job_count - wait->printed_count;
 
-/* The command outlasts its daemon, and a cluster without a majority. */
-static int await_calls(struct produce_wait *wait, struct waiting *waiting, struct look *look)
-{
-    for (bool has_looked = true; !out_is_stopped(&std_out);) {
-        struct walrus_error error = {0};
-        const bool is_late = monotonic_ns() >= wait->until_ns;
-        const bool had_looked = has_looked;
-        const size_t printed_count = wait->printed_count;
-
-        has_looked = advance(wait, look, &error) == WALRUS_OK;
-        const size_t left = wait->job_count - wait->printed_count;
-        if (left == 0)
-            return wait->has_failure ? EXIT_JOB_FAILED : CLI_OK;
-        if (!has_looked && error.code != WALRUS_E_BUSY && !error_is_outage(&error) &&
-            (look->log == NULL || !service_is_cut_off(look->log)))
-            return cli_fail_group(wait->cli, &error);
-        if (is_late)
-            return cli_error(wait->cli, CLI_TIMEOUT,
-                             "timed out before the %s of %zu %s; `walrus job ls` lists what is unfinished",
-                             noun_for(left, "answer", "answers"), left, noun_for(left, "job", "jobs"));
-        if (!has_looked && had_looked && error.code != WALRUS_E_BUSY)
-            cli_note(wait->cli, "%s; still waiting", error.message);
-        if (wait->printed_count > printed_count) {
-            waiting->began_ns = monotonic_ns() - (uint64_t)UNWATCHED_US * 1000;
-            waiting->patience_ns = NO_WORKER_NS;
-        }
-        if (has_looked && is_check_due(waiting))
-            check_for_worker(wait, waiting);
-        rest(wait, waiting, look, has_looked);
-    }
-    return CLI_BROKEN_PIPE; /* main() reports the error of the output, or ends by the signal */
+    if (status == CLI_TIMEOUT)
+        cli_note(wait->cli, "timed out before the %s of %zu %s", noun_for(left, "answer", "answers"), left,
+                 noun_for(left, "job", "jobs"));
+    if (left > 0 && !wait->is_fetch && status != CLI_BROKEN_PIPE)
+        tell_how_to_fetch(wait);
+    close_queues(&waiting);
+    return status == CLI_OK ? wait->status : status;
 }
 
 int produce_wait_run(struct produce_wait *wait, struct topic_set *set, struct look *look)
 {
-    static struct waiting waiting = {.scope.gives_up = gives_up, .patience_ns = NO_WORKER_NS};
-
     /* A handle through the mount may be open only for writing. */
     for (size_t i = 0; i < wait->queue_count && has_info(set) && !cli_goes_through_mount(); i++) {
         if (is_queue_of(&wait->queues[i], &set->info)) {
@@ -381,16 +459,32 @@ int produce_wait_run(struct produce_wait *wait, struct topic_set *set, struct lo
         }
     }
     topic_set_close(set);
-    waiting.began_ns = monotonic_ns();
-    waiting.until_ns = wait->until_ns;
-    waiting.sleep.wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-    waiting.scope.began_ms = monotonic_ms();
-    (void)wait_scope_enter(&waiting.scope);
-    const int status = await_calls(wait, &waiting, look);
-    close_queues(wait, &waiting.sleep);
-    if (waiting.sleep.wake_fd >= 0)
-        close(waiting.sleep.wake_fd);
-    return status;
+    return await_calls(wait, look);
+}
+
+int produce_wait_fetch(struct produce_wait *wait, struct look *look, const char *name, uint64_t sequence)
+{
+    struct service_topic *topic = NULL;
+    struct walrus_topic_info info = {0};
+    struct walrus_error error = {0};
+    enum walrus_code code = service_topic_open(look->log, name, 0, NULL, &topic, &error);
+
+    if (code == WALRUS_OK)
+        code = service_topic_info_awaited(topic, &info, &error);
+    service_topic_close(topic);
+    if (code == WALRUS_E_NOT_TOPIC)
+        return cli_error(wait->cli, CLI_USAGE, "'%s' is a directory; for a partition, write PARTITION/SEQUENCE", name);
+    if (code != WALRUS_OK)
+        return cli_fail(wait->cli, &error, NULL);
+    if (sequence >= info.next_sequence)
+        return cli_error(wait->cli, CLI_NO_INPUT, "'%s' has no entry %" PRIu64 " yet", name, sequence);
+    if (wait->group[0] != '\0')
+        refuse_reader(wait, look->log);
+    if (info.settings.framing != WALRUS_FRAMING_LINE)
+        wait->delimiter = info.settings.framing == WALRUS_FRAMING_NUL ? '\0' : -1;
+    wait->is_fetch = true;
+    produce_wait_add(wait, add_queue(wait, (struct call_queue){{info.id, info.created_ns, name}}), sequence, 1);
+    return await_calls(wait, look);
 }
 
 void produce_wait_free(struct produce_wait *wait)

@@ -88,11 +88,6 @@ static bool acknowledge_with_neighbors(struct consume *consume, const struct wor
     return true;
 }
 
-static bool has_answer(const struct worker_slot *slot)
-{
-    return slot->is_call && slot->runner.job.output.bytes.length > 0;
-}
-
 /* If the output cannot be stored as it is, it changes the slot's outcome instead. */
 static enum walrus_code finish_with_output(struct consume *consume, struct worker_slot *slot,
                                            struct walrus_error *error)
@@ -111,7 +106,7 @@ static enum walrus_code finish_with_output(struct consume *consume, struct worke
         worker_refuse_output(slot, why, consume_explain_verdict(&consume->output, verdict, why));
         return WALRUS_OK;
     }
-    if (has_answer(slot))
+    if (slot->is_call) /* also an empty answer, so that it differs from one that is no longer kept */
         consume->output.extras[consume->output.extra_count++] =
             (struct walrus_result){WALRUS_ANSWER, {output->bytes, output->length}};
     enum walrus_code code =
@@ -130,7 +125,7 @@ static enum walrus_code settle_alone(struct consume *consume, struct worker_slot
     struct job_source *source = slot->origin.source;
 
     source->has_delay = false;
-    if (slot->outcome == CONSUMER_ACKNOWLEDGE && (consume->output.name != NULL || has_answer(slot))) {
+    if (slot->outcome == CONSUMER_ACKNOWLEDGE && (consume->output.name != NULL || slot->is_call)) {
         enum walrus_code code = finish_with_output(consume, slot, error);
 
         /* It is not the job's fault, so the delivery must not count. */
@@ -142,7 +137,10 @@ static enum walrus_code settle_alone(struct consume *consume, struct worker_slot
             return code;
     }
     job_relay_describe(&slot->runner.job.errors, slot->why, source->detail);
-    return consume_settle(consume, source, slot->run, slot->outcome, slot->why, error);
+    source->has_caller = slot->is_call;
+    enum walrus_code code = consume_settle(consume, source, slot->run, slot->outcome, slot->why, error);
+    source->has_caller = false;
+    return code;
 }
 
 static enum walrus_code settle(struct consume *consume, struct worker_slot *slot, struct walrus_error *error)

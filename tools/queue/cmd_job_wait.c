@@ -1,33 +1,30 @@
 /*
  * walrus job wait - returns when a group has finished some jobs.
  *
- * Each look lists the first unfinished job of one partition. A listing makes the next finished job wake the topic's
- * watches (walrus_jobs.h), so the command sleeps in between. It has no cursor handle, and so is no worker.
+ * Each look finds the first awaited job that is unfinished, and job_waiter.h sleeps until that one ends. The command
+ * has no cursor handle, and so is no worker. With --answer it is the second half of `produce --wait`.
  */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
-#include <sys/eventfd.h>
+#include <string.h>
 #include <sys/param.h>
 #include <unistd.h>
 
 #include "service/base/clock.h"
-#include "service/base/outage.h"
 #include "service/base/shell_word.h"
-#include "service/base/wait_scope.h"
 #include "service/consumer/topic_users.h"
 #include "service/core/outcomes.h"
 #include "service/parse/words.h"
 #include "tools/cli/progress.h"
 #include "tools/cli/shared_options.h"
-#include "tools/report/look.h"
-#include "tools/report/topic_sleep.h"
+#include "tools/cmd/produce_wait.h"
+#include "tools/queue/waiting_letters.h"
+#include "tools/report/job_waiter.h"
 
-#define REST_MS 10 /* between two looks, however fast the jobs finish */
-#define POLL_MS 50
-#define ALONE_POLL_MS 200 /* on a log that no daemon serves */
-#define PROGRESS_MS 500U  /* a report takes time for each job that waits */
-#define EXIT_JOB_FAILED 1
+#define PROGRESS_MS 500U /* a report takes time for each job that waits */
+
+enum { KEY_TIMEOUT = CLI_KEY_PRIVATE, KEY_ANSWER };
 
 /* One partition, the plain topic, or a topic that had the name before. */
 struct awaited_part {
@@ -41,31 +38,45 @@ struct awaited_part {
 };
 
 struct job_wait {
-    struct wait_scope scope; /* the first member, so that gives_up() finds the rest */
     struct cli *cli;
     const char *group;
     bool has_group;
-    uint64_t until_ns; /* on the monotonic clock */
-    uint64_t *named;   /* the sequences of the command line, ascending; without any, all jobs are awaited */
+    bool prints_answer;
+    uint64_t *named; /* the sequences of the command line, ascending; without any, all jobs are awaited */
     size_t named_count;
     size_t named_done;
-    size_t named_judged; /* of those that are done */
-    uint64_t failures;   /* of those that are judged */
+    uint64_t failures;      /* of those that are done */
+    uint64_t expires_in_ns; /* of the next one; 0: never */
 
     struct look look;
     struct name_chain chain; /* each link that is awaited owns a struct topic_set */
-    struct topic_sleep sleep;
+    struct job_waiter waiter;
     struct progress progress;
     struct awaited_part *parts; /* those of the newest link come last */
     uint32_t part_count;        /* at the start */
     uint32_t parts_done;
     uint64_t dead_letters; /* since the start, or else among the named jobs */
+    struct waiting_letters letters;
     uint64_t reported_ms;
 };
 
 static int compare_sequences(const void *one, const void *other)
 {
     return (*(const uint64_t *)one > *(const uint64_t *)other) - (*(const uint64_t *)one < *(const uint64_t *)other);
+}
+
+/* `produce --call` prints PARTITION/SEQUENCE for a partitioned topic. */
+static void take_partition(struct job_wait *wait)
+{
+    static char name[2 * WALRUS_NAME_MAX];
+    char **words = wait->cli->arguments;
+    const size_t digits = strspn(words[1], "0123456789");
+
+    if (digits == 0 || words[1][digits] != '/')
+        return;
+    (void)snprintf(name, sizeof(name), "%s/%.*s", words[0], (int)digits, words[1]);
+    words[0] = name;
+    words[1] += digits + 1;
 }
 
 static void parse_sequences(struct job_wait *wait, struct argp_state *state)
@@ -92,11 +103,18 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         wait->group = word_group(argument);
         wait->has_group = true;
         return 0;
-    case CLI_KEY_PRIVATE:
-        wait->until_ns = monotonic_ns() +
-                         cli_duration_option(state, "--timeout", argument, 0, INT64_MAX, "a time such as 30s or 2h");
+    case KEY_ANSWER:
+        wait->prints_answer = true;
+        return 0;
+    case KEY_TIMEOUT:
+        wait->waiter.until_ns = monotonic_ns() + cli_duration_option(state, "--timeout", argument, 0, INT64_MAX,
+                                                                     "a time such as 30s or 2h");
         return 0;
     case ARGP_KEY_END:
+        if (wait->prints_answer && (wait->cli->argument_count != 2 || wait->cli->json))
+            argp_error(state, "--answer needs one SEQUENCE, from `walrus produce --call`, and excludes --json");
+        if (wait->cli->argument_count == 2)
+            take_partition(wait);
         if (wait->cli->argument_count > 1)
             parse_sequences(wait, state);
         return 0;
@@ -106,12 +124,6 @@ static error_t parse(int key, char *argument, struct argp_state *state)
 }
 
 /* ---- asking the log ---- */
-
-/* A request to a remote log waits until a node answers. After the timeout, it only waits out a failover. */
-static int gives_up(struct wait_scope *scope, uint64_t silent_ms)
-{
-    return silent_ms > WAIT_FAILOVER_MS && monotonic_ns() >= ((struct job_wait *)scope)->until_ns ? ETIMEDOUT : 0;
-}
 
 static enum walrus_code fail_deleted(const struct job_wait *wait, struct walrus_error *error)
 {
@@ -153,10 +165,11 @@ static int judge_named(const void *any_row, void *context)
     const struct outcome_row *row = any_row;
     struct job_wait *wait = context;
 
-    for (;
-         row->kind == ROW_ENDED && wait->named_judged < wait->named_done && wait->named[wait->named_judged] < row->end;
-         wait->named_judged++) {
-        const uint64_t *sequence = &wait->named[wait->named_judged];
+    if (row->kind == ROW_LAST)
+        wait->expires_in_ns = row->end;
+    for (; row->kind == ROW_ENDED && wait->named_done < wait->named_count && wait->named[wait->named_done] < row->end;
+         wait->named_done++) {
+        const uint64_t *sequence = &wait->named[wait->named_done];
 
         if (row->outcome == WALRUS_SUCCEEDED || (sequence > wait->named && sequence[-1] == *sequence))
             continue;
@@ -170,25 +183,20 @@ static int judge_named(const void *any_row, void *context)
     return 0;
 }
 
-/* A job that a move of the cursor has brought back is awaited again. */
-static enum walrus_code judge_done(struct job_wait *wait, struct awaited_part *part, struct walrus_error *error)
+static enum walrus_code advance_named(struct job_wait *wait, struct awaited_part *part, struct walrus_error *error)
 {
-    while (wait->named_judged < wait->named_done) {
-        const size_t judged = wait->named_judged;
-        const struct outcome_request request = {wait->group,
-                                                {wait->named[judged], wait->named[wait->named_done - 1] + 1},
-                                                OUTCOMES_WITHOUT_ANSWERS,
-                                                judge_named,
-                                                wait};
-        enum walrus_code code = service_outcomes(part->topic, &request, error);
+    enum walrus_code code = WALRUS_OK;
 
-        if (wait->named_judged == judged) {
-            wait->named_done = judged;
-            part->from = wait->named[judged];
-            return code;
-        }
+    for (size_t done = SIZE_MAX;
+         code == WALRUS_OK && done != wait->named_done && wait->named_done < wait->named_count;) {
+        done = wait->named_done;
+        const struct walrus_run jobs = {wait->named[done], wait->named[wait->named_count - 1] + 1};
+        const struct outcome_request request = {wait->group, jobs, OUTCOMES_WITHOUT_ANSWERS, judge_named, wait};
+
+        code = service_outcomes(part->topic, &request, error);
     }
-    return WALRUS_OK;
+    part->from = wait->named_done < wait->named_count ? wait->named[wait->named_done] : part->end;
+    return code;
 }
 
 /* Moves part->from to the first awaited job that is unfinished, or to part->end. */
@@ -198,7 +206,7 @@ static enum walrus_code advance(struct job_wait *wait, uint32_t index, struct wa
     struct walrus_topic_info info = {.deleted = true};
     uint64_t found = WALRUS_NO_JOB;
 
-    if (part->from == part->end && wait->named_judged == wait->named_count)
+    if (part->from == part->end)
         return WALRUS_OK;
     enum walrus_code code = open_part(wait, part, error);
     if (code == WALRUS_OK && part->topic != NULL)
@@ -208,15 +216,11 @@ static enum walrus_code advance(struct job_wait *wait, uint32_t index, struct wa
         (void)chain_update(&wait->chain, wait->look.log, &(struct walrus_error){0});
     if (code == WALRUS_OK && info.deleted && (part->topic == NULL || !link_is_listed(part->link)))
         return fail_deleted(wait, error);
-    while (code == WALRUS_OK && part->from < part->end && part->from != found &&
-           (code = find_job(wait, part->topic, part->from, &found, error)) == WALRUS_OK) {
+    if (code == WALRUS_OK && wait->named_count > 0)
+        return advance_named(wait, part, error);
+    if (code == WALRUS_OK && (code = find_job(wait, part->topic, part->from, &found, error)) == WALRUS_OK)
         part->from = MIN(found, part->end);
-        while (wait->named_done < wait->named_count && wait->named[wait->named_done] < part->from)
-            wait->named_done++;
-        if (wait->named_count > 0)
-            part->from = wait->named_done < wait->named_count ? wait->named[wait->named_done] : part->end;
-    }
-    return code == WALRUS_OK ? judge_done(wait, part, error) : code;
+    return code;
 }
 
 static enum walrus_code report_part(struct job_wait *wait, struct awaited_part *part, struct service_topic *topic,
@@ -266,33 +270,53 @@ static uint64_t count_unfinished(const struct job_wait *wait)
     return count;
 }
 
-static void close_topic(struct job_wait *wait)
+static void close_topics(void *context)
 {
-    topic_sleep_unwatch_all(&wait->sleep);
+    const struct job_wait *wait = context;
+
     for (struct chain_link *link = wait->chain.links; link != NULL; link = link->next) {
         if (link->own != NULL)
             topic_set_close(link->own);
     }
 }
 
-/* The wait is over once parts_done has reached part_count. */
-static enum walrus_code look(struct job_wait *wait, struct walrus_error *error)
+/* The reports count the letters of this wait. Earlier ones count for as long as they are in the dead-letter topic. */
+static enum walrus_code count_letters(struct job_wait *wait, struct walrus_error *error)
 {
-    enum walrus_code code = look_begin(&wait->look, false, error);
+    bool has_had_letters = false;
+
+    for (uint32_t i = 0; i < wait->part_count; i++)
+        has_had_letters |= wait->parts[i].dead_letters > 0;
+    return waiting_letters_find(wait->look.log, &wait->chain, has_had_letters, &wait->letters, error);
+}
+
+static enum walrus_code look_at_jobs(void *context, struct next_job *next, struct walrus_error *error)
+{
+    struct job_wait *wait = context;
+    enum walrus_code code = WALRUS_OK;
     uint32_t index = wait->parts_done;
 
-    for (; code == WALRUS_OK && index < wait->part_count; index++) {
-        code = advance(wait, index, error);
-        if (wait->parts[index].from < wait->parts[index].end)
-            break;
-        topic_sleep_unwatch_all(&wait->sleep);
-    }
-    bool is_last = index == wait->part_count || monotonic_ns() >= wait->until_ns;
+    while (index < wait->part_count && (code = advance(wait, index, error)) == WALRUS_OK &&
+           wait->parts[index].from == wait->parts[index].end)
+        index++;
+    bool is_last = index == wait->part_count || monotonic_ns() >= wait->waiter.until_ns;
     if (code == WALRUS_OK && (is_last || (wait->progress.visible && monotonic_ms() >= wait->reported_ms + PROGRESS_MS)))
         code = report_parts(wait, error);
-    if (code == WALRUS_OK)
-        wait->parts_done = index;
-    return code;
+    if (code == WALRUS_OK && index == wait->part_count && wait->named_count == 0)
+        code = count_letters(wait, error);
+    if (code != WALRUS_OK)
+        return code;
+    wait->parts_done = index;
+    if (index == wait->part_count)
+        return WALRUS_OK;
+    progress_update(&wait->progress, wait->progress.total - MIN(count_unfinished(wait), wait->progress.total));
+    *next = (struct next_job){wait->parts[index].topic,
+                              {.sequence = wait->parts[index].from},
+                              .has_followers = wait->named_count != wait->named_done + 1,
+                              .look_again_ns =
+                                  wait->progress.visible ? PROGRESS_MS * UINT64_C(1000000) : wait->expires_in_ns};
+    (void)snprintf(next->job.group, sizeof(next->job.group), "%s", wait->group);
+    return WALRUS_OK;
 }
 
 /* ---- the command ---- */
@@ -385,86 +409,55 @@ static int begin(struct job_wait *wait)
     return check_group(wait);
 }
 
-static int limit_ms(const struct job_wait *wait, int ms)
-{
-    return (int)MIN((uint64_t)ms, (wait->until_ns - MIN(monotonic_ns(), wait->until_ns)) / 1000000U + 1);
-}
-
-/* Without a daemon, the command lets go of the log, so that a worker can have it. */
-static void rest(struct job_wait *wait, bool has_looked)
-{
-    if (!has_looked || !look_is_served(&wait->look)) {
-        close_topic(wait);
-        (void)look_end(&wait->look, &(struct walrus_error){0});
-        while (out_idle(&std_out, limit_ms(wait, ALONE_POLL_MS)) && monotonic_ns() < wait->until_ns &&
-               look_is_same(&wait->look)) {
-        }
-        return;
-    }
-    bool is_watched = topic_sleep_watch(&wait->sleep, wait->parts[wait->parts_done].topic);
-    int ms = is_watched ? topic_sleep_length_ms(&wait->sleep, POLL_MS) : POLL_MS;
-    if (out_idle(&std_out, REST_MS))
-        (void)topic_sleep_wait(&wait->sleep, limit_ms(wait, ms));
-}
-
-/* Returns CLI_OK when the jobs are finished. The command outlasts its daemon, and a cluster without a majority. */
-static int await_jobs(struct job_wait *wait)
-{
-    bool has_looked = true;
-
-    while (cli_stop_signal() == 0) {
-        struct walrus_error error = {0};
-        bool is_late = monotonic_ns() >= wait->until_ns;
-        const bool had_looked = has_looked;
-
-        has_looked = look(wait, &error) == WALRUS_OK;
-        if (wait->parts_done == wait->part_count)
-            return CLI_OK;
-        if (!has_looked)
-            progress_hide(&wait->progress);
-        if (!has_looked && error.code != WALRUS_E_BUSY && !error_is_outage(&error) &&
-            (wait->look.log == NULL || !service_is_cut_off(wait->look.log)))
-            return cli_fail_group(wait->cli, &error);
-        is_late |= !has_looked && monotonic_ns() >= wait->until_ns;
-        if (!has_looked && had_looked && error.code != WALRUS_E_BUSY && cli_stop_signal() == 0)
-            cli_note(wait->cli, "%s%s", error.message, is_late ? "" : "; still waiting");
-        if (is_late)
-            break;
-        progress_update(&wait->progress, wait->progress.total - MIN(count_unfinished(wait), wait->progress.total));
-        topic_sleep_note_look(&wait->sleep, true);
-        rest(wait, has_looked);
-    }
-    return CLI_TIMEOUT; /* after a signal, main() ends by it */
-}
-
 static int report(const struct job_wait *wait, int status)
 {
     const char *name = wait->chain.name;
     const uint64_t unfinished = status == CLI_OK ? 0 : MAX(count_unfinished(wait), 1);
+    const uint64_t dead_letters = MAX(wait->dead_letters, wait->letters.count);
 
     if (wait->cli->json)
         out_json(&std_out, json_pack("{s:o, s:o, s:o, s:o}", "topic", json_name(name), "group", json_name(wait->group),
-                                     "unfinished", json_u64(unfinished), "dead_letters", json_u64(wait->dead_letters)));
+                                     "unfinished", json_u64(unfinished), "dead_letters", json_u64(dead_letters)));
     if (wait->dead_letters > 0 && wait->named_count == 0)
         cli_note(wait->cli, "%" PRIu64 " %s of '%s' became %s", wait->dead_letters,
                  noun_for(wait->dead_letters, "job", "jobs"), name,
                  noun_for(wait->dead_letters, "a dead letter", "dead letters"));
+    if (wait->letters.count > 0)
+        cli_note(
+            wait->cli,
+            "%" PRIu64 " dead %s of '%s' %s in '%s'; `walrus job ls %s` says why, and `job redrive` or `job cancel` "
+            "ends that",
+            wait->letters.count, noun_for(wait->letters.count, "letter", "letters"), name,
+            noun_for(wait->letters.count, "waits", "wait"), wait->letters.topic, SHELL_OPERAND(wait->letters.topic));
     if (status != CLI_OK)
         return cli_error(wait->cli, status, "timed out with %" PRIu64 " unfinished %s; `walrus job ls` lists them",
                          unfinished, noun_for(unfinished, "job", "jobs"));
-    return wait->dead_letters + wait->failures > 0 ? EXIT_JOB_FAILED : CLI_OK;
+    return dead_letters + wait->failures > 0 ? EXIT_JOB_FAILED : CLI_OK;
+}
+
+static int print_answer(struct job_wait *wait)
+{
+    struct produce_wait call = {.cli = wait->cli, .until_ns = wait->waiter.until_ns, .delimiter = '\n'};
+
+    (void)snprintf(call.group, sizeof(call.group), "%s", wait->has_group ? wait->group : "");
+    cli_catch_signals();
+    const int status = produce_wait_fetch(&call, &wait->look, wait->chain.name, wait->named[0]);
+    produce_wait_free(&call);
+    return status;
 }
 
 static int wait_on_log(struct job_wait *wait)
 {
     int status = cli_check_topic_name(wait->cli, wait->chain.name);
 
+    if (status == CLI_OK && wait->prints_answer)
+        return print_answer(wait);
     if (status != CLI_OK || (status = begin(wait)) != CLI_OK)
         return status;
     cli_catch_signals();
     progress_begin(&wait->progress, "jobs finished", false, count_unfinished(wait));
     std_out.fd = -1; /* the wait prints nothing, so it goes on if the output is closed */
-    status = await_jobs(wait);
+    status = job_waiter_run(&wait->waiter);
     std_out.fd = STDOUT_FILENO;
     progress_end(&wait->progress);
     return (status == CLI_OK || status == CLI_TIMEOUT) && cli_stop_signal() == 0 ? report(wait, status) : status;
@@ -472,23 +465,26 @@ static int wait_on_log(struct job_wait *wait)
 
 static int run_job_wait(struct cli *cli, int argc, char **argv)
 {
-    static struct job_wait wait = {.scope.gives_up = gives_up, .group = "default", .until_ns = UINT64_MAX};
+    static struct job_wait wait = {.group = "default"};
 
     wait.cli = cli;
+    wait.waiter = (struct job_waiter){.cli = cli,
+                                      .look = &wait.look,
+                                      .until_ns = UINT64_MAX,
+                                      .progress = &wait.progress,
+                                      .look_at_jobs = look_at_jobs,
+                                      .close_topics = close_topics,
+                                      .context = &wait};
     cli_parse(cli, argc, argv, &wait);
     cli->only_reads = true;
     wait.look.cli = cli;
     wait.chain = (struct name_chain){.name = cli->arguments[0], .group = wait.group};
-    wait.sleep.wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-    wait.scope.began_ms = monotonic_ms();
-    (void)wait_scope_enter(&wait.scope);
+    job_waiter_begin(&wait.waiter);
     int status = cli_open_log(cli, false, &wait.look.log);
     if (status == CLI_OK)
         status = wait_on_log(&wait);
-    close_topic(&wait);
+    close_topics(&wait);
     (void)look_end(&wait.look, &(struct walrus_error){0});
-    if (wait.sleep.wake_fd >= 0)
-        close(wait.sleep.wake_fd);
     for (struct chain_link *link = wait.chain.links; link != NULL; link = link->next)
         free(link->own);
     chain_free(&wait.chain);
@@ -498,7 +494,11 @@ static int run_job_wait(struct cli *cli, int argc, char **argv)
 }
 
 static const struct argp_option options[] = {
-    GROUP_OPTION, {"timeout", CLI_KEY_PRIVATE, "TIME", 0, "give up after TIME, with exit code 124", 0}, {0}};
+    GROUP_OPTION,
+    {"answer", KEY_ANSWER, nullptr, 0, "print the answer of the call SEQUENCE, from `walrus produce --call`", 0},
+    {"timeout", KEY_TIMEOUT, "TIME", 0, "give up after TIME, with exit code 124; 0 looks once", 0},
+    {0},
+};
 
 const struct command cmd_job_wait = {
     .name = "job wait",
@@ -510,9 +510,13 @@ const struct command cmd_job_wait = {
     .doc = "Waits until a group has finished the jobs with these sequences, or else all jobs that TOPIC has now. A job "
            "is finished once it is acknowledged, cancelled, removed or a dead letter. A terminal shows the progress.\v"
            "With sequences, the exit code is 0 if all of these jobs have succeeded, and otherwise 1, also if they "
-           "ended before the wait. Without sequences, it is 1 if any job of TOPIC became a dead letter of the group "
-           "during the wait. It is 124 after --timeout. In a partitioned topic, sequences need a partition "
-           "such as TOPIC/0. Without a daemon, start the wait before the workers, which keep the log locked.\n"
+           "ended before the wait. Without sequences, it is 1 if a job of TOPIC became a dead letter of the group "
+           "during the wait, or if an earlier one is neither redriven nor cancelled. It is 124 after --timeout. In a "
+           "partitioned topic, sequences need a partition "
+           "such as TOPIC/0. Without a daemon, start the wait before the workers, which keep the log locked.\n\n"
+           "--answer works for an hour after the job, as often as you ask. It exits with 0 for an answer, 1 if the job "
+           "has failed, 3 if the job has expired, 4 if it is done but its answer is not kept, and 124 if it is still "
+           "unfinished. It needs -g only if several groups work on TOPIC.\n"
            "--json: one object: topic, group, unfinished, dead_letters.",
     .options = options,
     .run = run_job_wait,

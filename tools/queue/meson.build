@@ -8,4 +8,5 @@ tool_sources += files(
   'cmd_job_wait.c',
   'job_table.c',
   'letter_target.c',
+  'waiting_letters.c',
 )

@@ -1,6 +1,7 @@
 tool_sources += files(
   'deleted.c',
   'items.c',
+  'job_waiter.c',
   'look.c',
   'repair.c',
   'replay.c',

@@ -100,8 +100,11 @@ enum walrus_code job_source_take(struct job_source *source, uint32_t most, struc
     uint64_t timeout_ns = rules.settings.job_timeout_ms * UINT64_C(1000000);
     source->deadline_ns = timeout_ns > 0 ? monotonic_ns() + timeout_ns : 0;
     code = consumer_take(source->consumer, &rules, entries, &tally, error);
-    if (tally.dead_letters > 0)
-        cli_note(source->cli, "moved %" PRIu64 " %s to '%s' after %" PRIu32 " %s (--max-deliveries)",
+    if (tally.dead_letters > 0 && rules.settings.max_deliveries == 0)
+        cli_note(source->cli, "moved %" PRIu64 " expired %s to the group's dead-letter topic", tally.dead_letters,
+                 noun_for(tally.dead_letters, "entry", "entries"));
+    else if (tally.dead_letters > 0)
+        cli_note(source->cli, "moved %" PRIu64 " %s to '%s' after %" PRIu32 " %s (--max-deliveries) or an expiry",
                  tally.dead_letters, tally.dead_letters == 1 ? "entry" : "entries", rules.settings.dead_letter,
                  rules.settings.max_deliveries, noun_for(rules.settings.max_deliveries, "delivery", "deliveries"));
     return code;
@@ -157,10 +160,11 @@ static enum walrus_code submit(const struct job_source *source, struct walrus_ru
     const struct consumer_rules rules = {.settings = source->rules,
                                          .has_delay = source->has_delay,
                                          .delay_ms = source->delay_ms,
-                                         .detail = may_move ? source->detail : NULL};
+                                         .detail = may_move || source->has_caller ? source->detail : NULL};
 
-    if (outcome == CONSUMER_REJECT && rules.settings.max_deliveries == 0 && !rules.has_delay)
-        outcome = CONSUMER_GIVE_BACK;
+    /* Without a limit, the two differ only in the detail that a rejection carries. */
+    if ((outcome == CONSUMER_REJECT || outcome == CONSUMER_GIVE_BACK) && !may_move && !rules.has_delay)
+        outcome = source->has_caller ? CONSUMER_REJECT : CONSUMER_GIVE_BACK;
     return consumer_settle_run(source->consumer, run, outcome, &rules, tally, error);
 }
 

@@ -36,6 +36,7 @@ struct job_source {
     bool has_delay; /* for the entry that is settled next, if it is rejected */
     uint32_t delay_ms;
     char detail[WALRUS_DETAIL_MAX + 1]; /* for that entry, if it becomes a dead letter */
+    bool has_caller;                    /* who gets the detail, too */
     uint64_t delayed_until_ns; /* by then, all entries that this source has delayed are due; on the monotonic clock */
     bool is_repeat;            /* the last attempt to settle timed out, and may have been applied since */
 };

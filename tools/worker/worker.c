@@ -238,7 +238,7 @@ static int open_input(const struct worker *worker, struct worker_slot *slot)
 static void open_relays(const struct worker *worker, struct worker_slot *slot)
 {
     struct job *job = &slot->runner.job;
-    const bool keeps_tail = slot->origin.source->rules.dead_letter[0] != '\0';
+    const bool keeps_tail = slot->origin.source->rules.dead_letter[0] != '\0' || slot->is_call;
     const bool is_parallel = worker->job_count > 1;
     const bool prints_lines = is_parallel && !slot_collects_output(worker, slot);
     enum job_relay_mode errors = keeps_tail ? JOB_RELAY_BYTES : JOB_RELAY_NONE;

@@ -18,6 +18,19 @@
 /* The header that makes a job a call. Its value is the group whose answer is awaited, or empty for any group. */
 #define WALRUS_CALL "walrus.call"
 
+/*
+ * The header with the time from which only a reader's group gets the entry. The value is as for WALRUS_NOT_BEFORE. A
+ * take or read that comes to such a job moves it to the group's dead-letter topic, or else cancels it.
+ */
+#define WALRUS_EXPIRES "walrus.expires"
+
+/* WALRUS_E_INVALID if an append would refuse that header. */
+enum walrus_code walrus_metadata_check_expiry(struct walrus_slice metadata, uint64_t appended_ns,
+                                              struct walrus_error *error);
+
+/* Returns how many expired jobs the handle's plain takes and reads have made dead letters since the last call. */
+uint64_t walrus_cursor_count_expired(struct walrus_cursor *cursor);
+
 /* In place of the topic of a result. No topic can have this name. */
 #define WALRUS_ANSWER ".answer"
 
@@ -33,22 +46,47 @@ enum walrus_outcome {
     WALRUS_REMOVED,   /* by retention or a trim */
     WALRUS_FORGOTTEN, /* too many later jobs have failed since */
     WALRUS_UNFINISHED,
-    WALRUS_GIVEN_UP /* by a repair, so it is unknown whether the job has run; never stored */
+    WALRUS_GIVEN_UP, /* by a repair, so it is unknown whether the job has run; never stored */
+    WALRUS_EXPIRED   /* also if no take has come to the job yet */
 };
 
 /* Neighbors with the same outcome. */
 struct walrus_ended_jobs {
     struct walrus_run run;
     enum walrus_outcome outcome;
-    char reason[WALRUS_DETAIL_MAX + 1]; /* of a call that has become a dead letter since the open; otherwise "" */
+    char reason[WALRUS_DETAIL_MAX + 1]; /* of the last failure of a call since the open; otherwise "" */
+    /* The rest describes a job that is WALRUS_UNFINISHED. */
+    enum walrus_job_state state; /* 0: the topic has no such entry yet */
+    uint32_t failures;           /* deliveries that have ended */
+    uint64_t expires_in_ns;      /* until its outcome would be WALRUS_EXPIRED; 0: never, or it is held */
+};
+
+/* Tells how the job `sequence` has ended for a group, and how many of the next jobs have ended so. */
+enum walrus_code walrus_job_outcome(struct walrus_topic *topic, const char *group, uint64_t sequence,
+                                    struct walrus_ended_jobs *ended, struct walrus_error *error);
+
+/* A job that a caller waits for. */
+struct walrus_awaited_job {
+    char group[WALRUS_NAME_COMPONENT_MAX + 1]; /* "": the wait ends once any workers' group has come to the job */
+    uint64_t sequence;
+    bool until_failure; /* a delivery that has failed ends the wait too */
 };
 
 /*
- * Tells how the job `sequence` has ended for a group, and how many of the next jobs have ended so. Like
- * walrus_jobs_list(), it makes the next finished job wake the topic's watches.
+ * As walrus_watch_create(), but `wake` is called only once, when the job has ended or a trim has removed it. That may
+ * be at once. Other jobs do not wake the watch, and neither does the expiry of this one. `wake` runs under locks of the
+ * library, so it must only signal.
  */
-enum walrus_code walrus_job_outcome(struct walrus_topic *topic, const char *group, uint64_t sequence,
-                                    struct walrus_ended_jobs *ended, struct walrus_error *error);
+enum walrus_code walrus_job_watch_create(struct walrus_topic *topic, const struct walrus_awaited_job *job,
+                                         void (*wake)(void *context), void *context, struct walrus_watch **watch,
+                                         struct walrus_error *error);
+
+/*
+ * Finds the last job of the topic that has `id` as its header WALRUS_ID, by its entry or by its answer. `*sequence` is
+ * where to look first, and becomes WALRUS_NO_JOB if both are gone.
+ */
+enum walrus_code walrus_call_find(struct walrus_topic *topic, const char *id, uint64_t *sequence,
+                                  struct walrus_error *error);
 
 /* Whether a caller waits for the answer that `group` gives to this job. */
 bool walrus_entry_is_call(const struct walrus_entry *entry, const char *group);
@@ -69,6 +107,7 @@ enum walrus_code walrus_answers_prepare(struct walrus_cursor *cursor, const stru
 struct walrus_answer_page {
     struct walrus_run jobs; /* whose answers are wanted */
     uint64_t from;          /* in the topic of answers; the call moves it on. WALRUS_NO_JOB stands for the end */
+    bool from_end;          /* for one job: the search goes back from the end to `from`, which it leaves alone */
     bool has_more;          /* a result */
     bool has_expired;       /* a result: answers from `from` on were freed, perhaps those of other jobs */
     void (*visit)(uint64_t job, struct walrus_slice answer, void *context);

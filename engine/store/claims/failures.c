@@ -10,6 +10,8 @@
 #define RUN_BYTES_MAX 20U
 #define OUTCOME_BITS 3U
 #define REASONS_MAX 256U
+/* WALRUS_EXPIRED does not fit into those bits. A version that does not know this number reads WALRUS_FORGOTTEN. */
+constexpr uint64_t STORED_EXPIRED = 6;
 
 struct reason {
     struct reason *next;
@@ -69,7 +71,8 @@ static struct marks *load(const struct failures *failures)
         if (first < end || first + (word >> OUTCOME_BITS) <= first)
             break;
         end = first + (word >> OUTCOME_BITS);
-        marks->runs[marks->count++] = (struct marked_run){first, end, min_u64(outcome, WALRUS_FORGOTTEN)};
+        marks->runs[marks->count++] = (struct marked_run){
+            first, end, outcome == STORED_EXPIRED ? WALRUS_EXPIRED : min_u64(outcome, WALRUS_FORGOTTEN)};
     }
     return marks;
 }
@@ -96,8 +99,9 @@ static size_t encode(struct marks *marks)
     size_t length = 0;
     for (size_t i = 0; i < marks->count && length <= NOTE_TEXT_MAX; i++) {
         const struct marked_run *run = &marks->runs[i];
+        const uint64_t outcome = run->outcome == WALRUS_EXPIRED ? STORED_EXPIRED : run->outcome;
         length = put_varint(marks->text, length, run->first - (i > 0 ? run[-1].end : 0));
-        length = put_varint(marks->text, length, (run->end - run->first) << OUTCOME_BITS | run->outcome);
+        length = put_varint(marks->text, length, (run->end - run->first) << OUTCOME_BITS | outcome);
     }
     return length;
 }
@@ -234,6 +238,14 @@ void failures_free(struct failures *failures)
     keep_reasons(failures, 0);
 }
 
+void failures_find_reason(const struct failures *failures, struct walrus_ended_jobs *ended)
+{
+    const struct reason *reason = failures->reasons;
+    while (reason && reason->sequence != ended->run.first)
+        reason = reason->next;
+    (void)snprintf(ended->reason, sizeof(ended->reason), "%s", reason ? reason->text : "");
+}
+
 enum walrus_code failures_find(const struct failures *failures, struct walrus_ended_jobs *ended)
 {
     const uint64_t sequence = ended->run.first;
@@ -248,9 +260,6 @@ enum walrus_code failures_find(const struct failures *failures, struct walrus_en
     if (ended->outcome != WALRUS_BECAME_LETTER)
         return WALRUS_OK;
     ended->run.end = sequence + 1; /* each has a reason of its own */
-    const struct reason *reason = failures->reasons;
-    while (reason && reason->sequence != sequence)
-        reason = reason->next;
-    (void)snprintf(ended->reason, sizeof(ended->reason), "%s", reason ? reason->text : "");
+    failures_find_reason(failures, ended);
     return WALRUS_OK;
 }

@@ -38,6 +38,9 @@ void failures_add_reason(struct failures *failures, uint64_t sequence, const cha
 /* For finished jobs: sets the outcome and the reason of the first, and ends the run where the outcome changes. */
 enum walrus_code failures_find(const struct failures *failures, struct walrus_ended_jobs *ended);
 
+/* Sets only the reason, also of an unfinished job. */
+void failures_find_reason(const struct failures *failures, struct walrus_ended_jobs *ended);
+
 /* For a cursor that is deleted. */
 void failures_clear(struct failures *failures);
 void failures_free(struct failures *failures);

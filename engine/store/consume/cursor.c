@@ -15,6 +15,7 @@
 #include "store/consume/cursor_states.h"
 #include "store/consume/cursor_table.h"
 #include "store/consume/delay.h"
+#include "store/consume/expiry.h"
 #include "store/consume/group_limits.h"
 #include "store/consume/kept.h"
 #include "store/consume/overdue.h"
@@ -198,8 +199,8 @@ static enum walrus_code fetch_again(struct group_cursor *cursor, const struct ou
     return read_completely(cursor->topic, &bounded, &run->after, entries, error);
 }
 
-enum walrus_code cursor_fetch_locked(struct group_cursor *cursor, const struct walrus_read_limits *limits,
-                                     struct walrus_entries *entries, struct cursor_run *run, struct walrus_error *error)
+static enum walrus_code fetch_ready(struct group_cursor *cursor, const struct walrus_read_limits *limits,
+                                    struct walrus_entries *entries, struct cursor_run *run, struct walrus_error *error)
 {
     enum walrus_code code;
     run->is_unfinished = false;
@@ -236,6 +237,15 @@ enum walrus_code cursor_fetch_locked(struct group_cursor *cursor, const struct w
     if (may_have_headers && !schedule_cut_run_locked(cursor, entries, run))
         return schedule_search_locked(cursor, limits, entries, run, error);
     return code;
+}
+
+enum walrus_code cursor_fetch_locked(struct group_cursor *cursor, const struct walrus_read_limits *limits,
+                                     struct walrus_entries *entries, struct cursor_run *run, struct walrus_error *error)
+{
+    enum walrus_code code = fetch_ready(cursor, limits, entries, run, error);
+    if (code != WALRUS_OK || run->purpose == RUN_PEEK || !catalog_has(&cursor->topic->log->catalog, FORMAT_METADATA))
+        return code;
+    return expiry_cut_run_locked(cursor, entries, run, error);
 }
 
 bool cursor_search_goes_on_locked(struct walrus_cursor *handle, const struct cursor_run *run, unsigned flags,

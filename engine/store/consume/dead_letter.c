@@ -25,12 +25,9 @@
 
 #define POSTPONE_NS UINT64_C(1000000000)
 
-/* A move takes three syncs, so a redrive moves several letters at once. */
-#define MOVE_ENTRIES_MAX 64U
-#define MOVE_BYTES_MAX (1U << 20)
 #define GATHER_READ_BYTES (16U << 10)
-/* What the header WALRUS_REDRIVE and an envelope add to a letter's metadata, at most. */
-#define REDRIVE_GROWTH_BYTES_MAX (2 * WALRUS_NAME_MAX + WALRUS_NAME_COMPONENT_MAX + 160)
+/* What the headers of a letter or a redrive, and an envelope, add to an entry's metadata, at most. */
+#define GROWTH_BYTES_MAX (3 * WALRUS_NAME_MAX + WALRUS_NAME_COMPONENT_MAX + WALRUS_DETAIL_MAX + 512)
 
 static const struct walrus_read_limits one_entry = {.max_entries = 1};
 
@@ -70,17 +67,14 @@ static bool is_text(struct walrus_slice slice, const char *text)
     return slice.length == strlen(text) && memcmp(slice.data, text, slice.length) == 0;
 }
 
-/*
- * Removes the header WALRUS_CALL, and returns the new length. The caller gets the failure and leaves, so a command that
- * runs on the letter or on its redriven copy must keep its output.
- */
-static size_t drop_call(uint8_t *metadata, size_t length)
+/* Returns the new length. */
+static size_t drop_header(uint8_t *metadata, size_t length, const char *name)
 {
     struct walrus_slice rest = {metadata, length};
     for (struct walrus_field field; metadata_next(&rest, &field);) {
-        uint8_t encoded[2 * WALRUS_NAME_COMPONENT_MAX]; /* a longer value names no group */
+        uint8_t encoded[2 * WALRUS_NAME_COMPONENT_MAX]; /* a longer value is no group and no time */
         size_t field_bytes = 0;
-        if (field.kind == WALRUS_FIELD_HEADER && is_text(field.name, WALRUS_CALL) &&
+        if (field.kind == WALRUS_FIELD_HEADER && is_text(field.name, name) &&
             metadata_add(encoded, sizeof(encoded), &field_bytes, &field)) {
             length -= field_bytes;
             rest.data = memmove(metadata + length - rest.length, rest.data, rest.length);
@@ -96,8 +90,9 @@ static enum walrus_code label_letter(const struct move *move, struct walrus_topi
 {
     if (to->forward_to || log_has_level(source->log, 2))
         *metadata = (struct walrus_slice){buffer, metadata_of_dead_letter(*metadata, &move->origin, buffer)};
+    /* The caller gets the failure and leaves, so a command that runs on the letter or its copy must keep its output. */
     if (log_has_level(source->log, 7))
-        metadata->length = drop_call(buffer, metadata->length);
+        metadata->length = drop_header(buffer, metadata->length, WALRUS_CALL);
     if (to->forward_to && !dead_letter_wrap(source, to->forward_to, buffer, &metadata->length))
         return error_set(error, WALRUS_E_TOO_LARGE, 0, "its metadata is too large");
     return WALRUS_OK;
@@ -127,6 +122,8 @@ static enum walrus_code label_redriven(const struct move *move, struct walrus_to
     if (!metadata_letter_group(*metadata, group))
         return error_set(error, WALRUS_E_INVALID, EINVAL, "it is no dead letter");
     *metadata = (struct walrus_slice){buffer, metadata_of_redriven(*metadata, &letter, buffer)};
+    if (log_has_level(source->log, 8)) /* an operator wants the job to run */
+        metadata->length = drop_header(buffer, metadata->length, WALRUS_EXPIRES);
     /* The other log would refuse such a copy, and all later ones would wait behind it. */
     if (to->forward_to && not_before_read(*metadata, stamp_time_ns(), &due_ns) != NOT_BEFORE_OK)
         return error_set(error, WALRUS_E_INVALID, EINVAL, "its header " WALRUS_NOT_BEFORE " is invalid");
@@ -144,15 +141,16 @@ static enum walrus_code label_copies(struct move *move, struct walrus_topic *sou
 {
     size_t size = WALRUS_METADATA_BUFFER_BYTES;
     for (size_t i = 1; i < move->count; i++)
-        size += metadata_before(entries[i - 1].data).length + REDRIVE_GROWTH_BYTES_MAX;
+        size += metadata_before(entries[i - 1].data).length + GROWTH_BYTES_MAX;
     uint8_t *buffer = *labels = malloc(size);
     if (!buffer)
         return error_system(error, -ENOMEM, "add the headers");
     for (size_t i = 0; i < move->count; i++) {
         metadata[i] = metadata_before(entries[i].data);
         move->origin.sequence = entries[i].sequence;
-        enum walrus_code code = to->is_redrive ? label_redriven(move, source, to, buffer, &metadata[i], error)
-                                               : label_letter(move, source, to, buffer, &metadata[i], error);
+        enum walrus_code code = to->kind == LETTER_GOES_BACK
+                                    ? label_redriven(move, source, to, buffer, &metadata[i], error)
+                                    : label_letter(move, source, to, buffer, &metadata[i], error);
         if (code != WALRUS_OK)
             return code;
         buffer += metadata[i].length;
@@ -227,7 +225,7 @@ static enum walrus_code name_move(const struct group_cursor *cursor, uint64_t se
                                   const struct letter_target *target, enum walrus_code code, struct walrus_error *error)
 {
     return error_prefix(error, code, "move entry %" PRIu64 " of '%s' %s '%s'", sequence, cursor->topic->name,
-                        target->is_redrive ? "back to" : "to the dead-letter topic",
+                        target->kind == LETTER_GOES_BACK ? "back to" : "to the dead-letter topic",
                         target->forward_to ? target->forward_to : target->topic->name);
 }
 
@@ -243,13 +241,31 @@ bool dead_letter_has_caller(const struct walrus_entry *entry, const char *group)
     return false;
 }
 
-static enum walrus_code mark_as_failed_locked(struct group_cursor *cursor, const struct walrus_entry *job,
-                                              const char *detail, struct walrus_error *error)
+void dead_letter_note_reason(struct walrus_cursor *handle, uint64_t sequence, const char *detail)
 {
-    failures_mark(&cursor->failures, &cursor->claims, &(struct walrus_run){job->sequence, job->sequence + 1}, 1,
-                  WALRUS_BECAME_LETTER);
-    if (dead_letter_has_caller(job, cursor->group->name))
-        failures_add_reason(&cursor->failures, job->sequence, detail ? detail : "its last delivery has failed");
+    struct group_cursor *cursor = handle->shared;
+    struct entry_window window = {0};
+    const struct walrus_entry *job = nullptr;
+    if (entry_window_get(&window, cursor->topic, sequence, 1, &job, nullptr) == WALRUS_OK && job &&
+        dead_letter_has_caller(job, cursor->group->name)) {
+        pthread_mutex_lock(&cursor->lock);
+        if (cursor_check_held_locked(handle, sequence, 1, nullptr) == WALRUS_OK)
+            failures_add_reason(&cursor->failures, sequence, detail);
+        pthread_mutex_unlock(&cursor->lock);
+    }
+    entry_window_free(&window);
+}
+
+static enum walrus_code mark_as_failed_locked(struct group_cursor *cursor, const struct walrus_entries *jobs,
+                                              const struct letter_target *target, struct walrus_error *error)
+{
+    const struct walrus_run run = {jobs->items->sequence, jobs->items->sequence + jobs->count};
+    const bool has_expired = target->kind == LETTER_OF_EXPIRY;
+    MUST(jobs->count == 1 || has_expired);
+    failures_mark(&cursor->failures, &cursor->claims, &run, 1, has_expired ? WALRUS_EXPIRED : WALRUS_BECAME_LETTER);
+    if (!has_expired && dead_letter_has_caller(jobs->items, cursor->group->name))
+        failures_add_reason(&cursor->failures, run.first,
+                            target->detail ? target->detail : "its last delivery has failed");
     return queue_state_unless_full(cursor, failures_sync(&cursor->failures, error));
 }
 
@@ -271,8 +287,8 @@ static enum walrus_code move_entries_locked(struct walrus_cursor *handle, const 
         code = queue_state_save_pending_locked(cursor, error);
     if (code == WALRUS_OK && !cut_entries(set, entries))
         code = group_cursor_no_memory(cursor->topic, error);
-    if (code == WALRUS_OK && !target->is_redrive)
-        code = mark_as_failed_locked(cursor, entries->items, target->detail, error);
+    if (code == WALRUS_OK && target->kind != LETTER_GOES_BACK)
+        code = mark_as_failed_locked(cursor, entries, target, error);
     if (code == WALRUS_OK) {
         struct move move = {.file = &log_groups(cursor->topic->log)->queue,
                             .stream = cursor->checkpoint.stream,
@@ -294,7 +310,7 @@ static enum walrus_code move_entries_locked(struct walrus_cursor *handle, const 
         pthread_cond_broadcast(&cursor->checkpoint.ended);
         if (code == WALRUS_OK) {
             pass_entries(cursor, EVENT_SETTLE, entries, NULL);
-            cursor->queue.dead_letters += !target->is_redrive;
+            cursor->queue.dead_letters += target->kind == LETTER_GOES_BACK ? 0 : entries->count;
             cursor->queue.totals_changed = true;
         } else {
             pass_entries(cursor, EVENT_SETTLE, entries, fallback);
@@ -303,7 +319,7 @@ static enum walrus_code move_entries_locked(struct walrus_cursor *handle, const 
     }
     if (code != WALRUS_OK)
         failures_drop_unfinished(&cursor->failures, &cursor->claims);
-    else if (!target->is_redrive)
+    else if (target->kind != LETTER_GOES_BACK)
         cursor_advance_slot_locked(handle);
     return name_move(cursor, sequence, target, code, error);
 }
@@ -329,8 +345,7 @@ static enum walrus_code move_locked(struct walrus_cursor *handle, struct walrus_
     return code;
 }
 
-/* Waits, perhaps without the lock, until a move can start. */
-static enum walrus_code prepare_locked(struct group_cursor *cursor, struct walrus_error *error)
+enum walrus_code dead_letter_prepare_locked(struct group_cursor *cursor, struct walrus_error *error)
 {
     while (!queue_state_ready_locked(cursor))
         ;
@@ -373,7 +388,8 @@ enum walrus_code dead_letter_move_exhausted(struct walrus_cursor *handle, const 
     struct exhausted_jobs rest = *jobs;
     enum walrus_code code;
     pthread_mutex_lock(&cursor->lock);
-    while ((code = prepare_locked(cursor, error)) == WALRUS_OK && find_exhausted_locked(cursor, &rest, &rest.first)) {
+    while ((code = dead_letter_prepare_locked(cursor, error)) == WALRUS_OK &&
+           find_exhausted_locked(cursor, &rest, &rest.first)) {
         MUST(outstanding_delivered(&cursor->claims.outstanding, rest.first, rest.first + 1) == 1);
         code = move_locked(handle, &(struct walrus_run){rest.first, rest.first + 1}, target, "max-deliveries",
                            &CLAIM_NONE, error);
@@ -394,7 +410,7 @@ enum walrus_code dead_letter_move_overdue(struct walrus_cursor *handle, const st
     enum walrus_code code;
     pthread_mutex_lock(&cursor->lock);
     while (
-        (code = prepare_locked(cursor, error)) == WALRUS_OK &&
+        (code = dead_letter_prepare_locked(cursor, error)) == WALRUS_OK &&
         (range = outstanding_first_overdue(&cursor->claims.outstanding, group_cursor_clock_ns(cursor->topic->log)))) {
         struct walrus_run job = {range->first, range->first + 1};
         MUST(range->deliveries > 0);
@@ -407,6 +423,12 @@ enum walrus_code dead_letter_move_overdue(struct walrus_cursor *handle, const st
     cursor->wake_due |= code != WALRUS_OK; /* a take may have found nothing while the move held the job */
     group_cursor_unlock(cursor);
     return code;
+}
+
+enum walrus_code dead_letter_move_expired_locked(struct walrus_cursor *handle, const struct walrus_entries *jobs,
+                                                 const struct letter_target *target, struct walrus_error *error)
+{
+    return move_entries_locked(handle, jobs, target, "expired", &CLAIM_NONE, error);
 }
 
 void dead_letter_postpone(struct walrus_cursor *handle, uint64_t first, uint32_t max_deliveries)
@@ -430,7 +452,7 @@ enum walrus_code dead_letter_move_held(struct walrus_cursor *handle, uint64_t se
 {
     struct group_cursor *cursor = handle->shared;
     pthread_mutex_lock(&cursor->lock);
-    enum walrus_code code = prepare_locked(cursor, error);
+    enum walrus_code code = dead_letter_prepare_locked(cursor, error);
     if (code == WALRUS_OK)
         code = cursor_check_held_locked(handle, sequence, 1, error);
     if (code == WALRUS_OK) {
@@ -456,7 +478,7 @@ static enum walrus_code reach_letters_locked(struct group_cursor *cursor, uint64
     checkpoint_await_locked(cursor);
     enum walrus_code code = checkpoint_write_back_locked(cursor, error);
     if (code == WALRUS_OK)
-        code = prepare_locked(cursor, error);
+        code = dead_letter_prepare_locked(cursor, error);
     if (code == WALRUS_OK)
         code = group_cursor_check_loaded_locked(cursor, error);
     if (code == WALRUS_OK && !atomic_load(&cursor->exists))

@@ -12,11 +12,17 @@
 
 #include "store/consume/group_cursor.h"
 
+/* A move takes three syncs, so expired jobs and redriven letters move several at once. */
+constexpr size_t MOVE_ENTRIES_MAX = 64;
+constexpr size_t MOVE_BYTES_MAX = 1U << 20;
+
+enum letter_kind : uint8_t { LETTER_OF_FAILURE, LETTER_OF_EXPIRY, LETTER_GOES_BACK };
+
 struct letter_target {
     struct walrus_topic *topic;
     const char *forward_to; /* the name of the real target if `topic` is one for transit, else NULL */
     const char *detail;     /* for the header WALRUS_DETAIL; may be NULL */
-    bool is_redrive;        /* the entries are dead letters, and go back */
+    enum letter_kind kind;
 };
 
 /* The entries in first .. end - 1 that wait to be handed out and were delivered at least max_deliveries times. */
@@ -36,6 +42,15 @@ enum walrus_code dead_letter_move_exhausted(struct walrus_cursor *handle, const 
 enum walrus_code dead_letter_move_overdue(struct walrus_cursor *handle, const struct letter_target *target,
                                           uint64_t *moved, struct walrus_error *error);
 
+/* Waits, perhaps without the lock, until a move can start. */
+[[nodiscard]] enum walrus_code dead_letter_prepare_locked(struct group_cursor *cursor, struct walrus_error *error);
+
+/* Then moves outstanding neighbors that have equal counts of deliveries. Gives up the lock for the append. */
+[[nodiscard]] enum walrus_code dead_letter_move_expired_locked(struct walrus_cursor *handle,
+                                                               const struct walrus_entries *jobs,
+                                                               const struct letter_target *target,
+                                                               struct walrus_error *error);
+
 /* Delays the exhausted jobs from `first` on for a moment, so that others can run while there is no space for a move. */
 void dead_letter_postpone(struct walrus_cursor *handle, uint64_t first, uint32_t max_deliveries);
 
@@ -49,6 +64,9 @@ enum walrus_code dead_letter_redrive(struct walrus_cursor *handle, const struct 
 
 /* As walrus_entry_is_call(). The reason of such a job's failure is kept for its caller. */
 bool dead_letter_has_caller(const struct walrus_entry *entry, const char *group);
+
+/* Keeps the reason why a job that the handle holds has failed, if it has a caller. */
+void dead_letter_note_reason(struct walrus_cursor *handle, uint64_t sequence, const char *detail);
 
 /* For recovery: whether the copy or the results that a move announced were stored. */
 enum walrus_code dead_letter_find_copy(struct walrus_log *log, const struct queue_move *move, bool *found,

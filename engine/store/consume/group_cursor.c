@@ -258,6 +258,7 @@ bool topic_consumed_locked(const struct walrus_topic *topic, uint64_t *sequence)
 void topic_wake_passed(struct walrus_topic *topic)
 {
     bool has_passed = false;
+    topic_wake_jobs(topic, atomic_load(&topic->first.sequence), nullptr, nullptr);
     pthread_mutex_lock(&topic->lock);
     for (const struct group_cursor *cursor = topic->cursors; cursor && !has_passed; cursor = cursor->next)
         has_passed = atomic_load(&cursor->schedule.is_used);
@@ -382,14 +383,27 @@ static void assert_invariants_locked(const struct group_cursor *cursor)
     MUST(firsts->reserved.end <= firsts->written_end && (firsts->written_end == 0 || cursor->checkpoint.stream));
 }
 
+/* For a job before the position. */
+static bool ends_wait_locked(const struct walrus_awaited_job *job, void *context)
+{
+    const struct group_cursor *cursor = context;
+    if (job->group[0] == '\0')
+        return !atomic_load(&cursor->group->is_reader);
+    if (strcmp(job->group, cursor->group->name) != 0)
+        return false;
+    const struct outstanding_range *range = outstanding_from(&cursor->claims.outstanding, job->sequence);
+    if (!range || range->first > job->sequence)
+        return true;
+    const bool is_held = range->holder && !range->available;
+    return job->until_failure && range->deliveries > (is_held ? 1 : 0);
+}
+
 void group_cursor_unlock(struct group_cursor *cursor)
 {
     struct outstanding *set = &cursor->claims.outstanding;
     bool has_room = set->range_count < cursor->schedule.stopped_at_runs;
     bool wake = cursor->wake_due || set->has_released || has_room;
-    uint64_t finished_count = cursor->claims.position.sequence - set->held_entries - set->given_back_entries;
-    wake |= finished_count != cursor->finished_count && topic_ends_awaiting_job(cursor->topic);
-    cursor->finished_count = finished_count;
+    topic_wake_jobs(cursor->topic, cursor->claims.position.sequence, ends_wait_locked, cursor);
     cursor->wake_due = set->has_released = false;
     if (has_room)
         cursor->schedule.stopped_at_runs = 0;

@@ -204,7 +204,6 @@ struct group_cursor {
     uint64_t oldest_sequence, oldest_ns; /* the entry whose time a report has last read; oldest_ns 0: none */
     uint64_t opened_first;          /* the topic's first sequence when the log was opened */
     _Atomic uint64_t settled_first; /* the topic's first sequence when somebody last looked */
-    uint64_t finished_count; /* at the last unlock; only its changes matter */
     bool wake_due;                  /* leases have ended, and nobody was told */
     struct walrus_entries ahead; /* entries read ahead of single reads: from ahead_next on they are the next ones */
     size_t ahead_next;
@@ -257,6 +256,7 @@ struct walrus_cursor {
     char worker_machine[WALRUS_MACHINE_MAX + 1];
     struct walrus_cursor *open_next, *open_prev; /* in the cursor's `handles`, under the topic's lock */
     uint64_t took_ns;
+    _Atomic uint64_t expired_letters; /* walrus_cursor_count_expired() */
     bool takes_jobs;
     atomic_bool is_away; /* walrus_cursor_set_away() */
 };

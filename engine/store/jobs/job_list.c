@@ -7,10 +7,10 @@
 #include "format/not_before.h"
 #include "store/claims/key_order.h"
 #include "store/consume/cursor_table.h"
+#include "store/consume/expiry.h"
 #include "store/consume/first_delivery.h"
 #include "store/consume/schedule.h"
 #include "store/state/log_state.h"
-#include "store/topic/watch.h"
 
 #define READ_BYTES (16U << 10)
 #define OUTCOME_STEPS 16384U
@@ -215,8 +215,6 @@ enum walrus_code jobs_list(struct walrus_topic *topic, const char *group, const 
                         .end = view.end_sequence};
     if (!walk.group)
         return group_not_found(group, error);
-    if (filter->states == 0)
-        topic_await_job(topic);
     walk.cursor = cursors_find(topic, walk.group);
     enum walrus_code code = walk.cursor ? check_loaded(walk.cursor, error) : WALRUS_OK;
     if (code == WALRUS_OK)
@@ -232,9 +230,36 @@ enum walrus_code jobs_list(struct walrus_topic *topic, const char *group, const 
 
 /* ---- finished jobs ---- */
 
-static int note_first(const struct walrus_job *job, void *end)
+/* A take has the time of the node that sent it, and may still be on its way. */
+constexpr uint64_t REPLICA_MARGIN_NS = 2000000000;
+
+struct first_job {
+    struct walrus_topic *topic;
+    const struct group *group;
+    uint64_t now_ns; /* from before the job's state was read */
+    struct walrus_ended_jobs *ended;
+};
+
+/* The first unfinished job ends the run. If it is the one that was asked for, this describes it. */
+static int note_first(const struct walrus_job *job, void *context)
 {
-    *(uint64_t *)end = job->sequence;
+    const struct first_job *first = context;
+    const struct walrus_log *log = first->topic->log;
+    struct walrus_ended_jobs *ended = first->ended;
+    ended->run.end = job->sequence;
+    if (job->sequence != ended->run.first)
+        return 1;
+    const bool is_held = job->state == WALRUS_JOB_HELD;
+    ended->state = job->state;
+    ended->failures = job->deliveries - (is_held && job->deliveries > 0);
+    uint64_t expiry_ns = job->entry && !is_held ? expiry_for(log, first->group, job->entry) : UINT64_MAX;
+    if (expiry_ns == UINT64_MAX)
+        return 1;
+    expiry_ns += log->is_replica ? REPLICA_MARGIN_NS : 0;
+    if (expiry_ns > first->now_ns)
+        ended->expires_in_ns = expiry_ns - first->now_ns;
+    else
+        *ended = (struct walrus_ended_jobs){{job->sequence, job->sequence + 1}, WALRUS_EXPIRED};
     return 1;
 }
 
@@ -260,22 +285,25 @@ enum walrus_code jobs_outcome(struct walrus_topic *topic, const char *group, uin
     uint64_t next = 0;
     topic_view(topic, &view);
     *ended = (struct walrus_ended_jobs){{sequence, view.end_sequence}, WALRUS_UNFINISHED};
-    const struct walrus_job_filter filter = {.from = sequence, .limit = OUTCOME_STEPS};
-    enum walrus_code code = jobs_list(topic, group, &filter, note_first, &ended->run.end, &next, error);
-    ended->run.end = min_u64(min_u64(ended->run.end, next), view.end_sequence);
-    if (code != WALRUS_OK || ended->run.end <= sequence)
-        return code;
     struct group *found = group_table_find(log_groups(topic->log), group);
     if (!found)
         return group_not_found(group, error);
-    struct group_cursor *cursor = cursors_find(topic, found);
+    const struct walrus_job_filter filter = {.from = sequence, .limit = OUTCOME_STEPS};
+    struct first_job first = {topic, found, clock_realtime_ns(), ended};
+    enum walrus_code code = jobs_list(topic, group, &filter, note_first, &first, &next, error);
+    ended->run.end = min_u64(min_u64(ended->run.end, next), view.end_sequence);
+    const bool is_finished = ended->run.end > sequence && ended->outcome != WALRUS_EXPIRED;
+    struct group_cursor *cursor = code == WALRUS_OK ? cursors_find(topic, found) : nullptr;
     group_release(found);
     /* Without a cursor, the group has done nothing. It is not the group's job if it was redriven for another. */
-    ended->outcome = sequence < atomic_load(&topic->first.sequence) ? WALRUS_REMOVED : WALRUS_SUCCEEDED;
+    if (is_finished)
+        ended->outcome = sequence < atomic_load(&topic->first.sequence) ? WALRUS_REMOVED : WALRUS_SUCCEEDED;
     if (cursor) {
         pthread_mutex_lock(&cursor->lock);
         group_cursor_settle_locked(cursor); /* a trim may have come during the listing */
-        if (atomic_load(&cursor->exists) && failures_find(&cursor->failures, ended) != WALRUS_OK)
+        if (ended->failures > 0)
+            failures_find_reason(&cursor->failures, ended);
+        if (is_finished && atomic_load(&cursor->exists) && failures_find(&cursor->failures, ended) != WALRUS_OK)
             code = group_cursor_no_memory(topic, error);
         group_cursor_unlock(cursor);
         group_cursor_release(cursor);

@@ -7,6 +7,8 @@
 #include "store/consume/cursor_move.h"
 #include "store/consume/cursor_states.h"
 #include "store/consume/cursor_table.h"
+#include "store/consume/dead_letter.h"
+#include "store/consume/expiry.h"
 #include "store/consume/queue_state.h"
 #include "store/state/log_state.h"
 #include "store/topic/topic_table.h"
@@ -127,8 +129,8 @@ static uint64_t remove_jobs(struct group_cursor *cursor, struct selection select
 }
 
 /* The slot covers the oldest jobs, so that these can be cancelled on a full disk. Records cover the others. */
-static enum walrus_code cancel_locked(struct group_cursor *cursor, struct selection selection, uint64_t *cancelled,
-                                      struct walrus_error *error)
+static enum walrus_code cancel_locked(struct group_cursor *cursor, struct selection selection,
+                                      enum walrus_outcome outcome, uint64_t *cancelled, struct walrus_error *error)
 {
     enum walrus_code code = reach_locked(cursor, selection, error);
     if (code == WALRUS_OK)
@@ -137,7 +139,7 @@ static enum walrus_code cancel_locked(struct group_cursor *cursor, struct select
         return code;
     failures_mark(&cursor->failures,
                   &(struct claims){.outstanding = cursor->claims.outstanding, .position.sequence = UINT64_MAX},
-                  selection.runs, selection.count, WALRUS_CANCELLED); /* all that are selected are outstanding */
+                  selection.runs, selection.count, outcome); /* all that are selected are outstanding */
     uint64_t low = low_after_cancel(cursor, selection);
     if (low > group_cursor_low_locked(cursor).sequence)
         code = checkpoint_locked(cursor, (struct cursor_place){.sequence = low}, error);
@@ -164,9 +166,71 @@ enum walrus_code jobs_cancel(struct walrus_cursor *handle, const struct walrus_r
         return code;
     code = cursor_begin_taking_away_locked(handle->shared, error);
     if (code == WALRUS_OK)
-        code = cancel_locked(handle->shared, (struct selection){runs, run_count}, cancelled, error);
+        code = cancel_locked(handle->shared, (struct selection){runs, run_count}, WALRUS_CANCELLED, cancelled, error);
     cursor_end_taking_away_locked(handle->shared);
     finish(handle->shared);
+    return code;
+}
+
+/* ---- expiry ---- */
+
+/* Copies the expired jobs from `first` on that can share a move. There are none if another call has finished them. */
+static enum walrus_code gather_expired_locked(struct group_cursor *cursor, uint64_t first, struct walrus_entries *jobs,
+                                              struct walrus_error *error)
+{
+    constexpr size_t READ_BYTES = 16U << 10;
+    struct entry_window window = {0};
+    enum walrus_code code = WALRUS_OK;
+    uint32_t deliveries = 0;
+    size_t bytes = 0;
+    for (uint64_t at = first; code == WALRUS_OK && at - first < MOVE_ENTRIES_MAX && bytes < MOVE_BYTES_MAX; at++) {
+        const struct outstanding_range *range = outstanding_from(&cursor->claims.outstanding, at);
+        const bool is_new = at >= cursor->claims.position.sequence;
+        const struct walrus_entry *entry = nullptr;
+        if (!is_new && (!range || range->first > at || !range->available))
+            break;
+        const uint32_t own_deliveries = is_new ? 0 : range->deliveries;
+        code = entry_window_get(&window, cursor->topic, at, READ_BYTES, &entry, error);
+        if (code != WALRUS_OK || !entry || entry->sequence != at || !expiry_has_come(cursor, entry) ||
+            (at > first && own_deliveries != deliveries))
+            break;
+        deliveries = own_deliveries;
+        bytes += entry->length;
+        if (!entries_add_copy(jobs, entry))
+            code = group_cursor_no_memory(cursor->topic, error);
+    }
+    entries_settle(jobs);
+    entry_window_free(&window);
+    /* The next take meets the failure. The other replicas finish more, so there it is an error at once. */
+    return !cursor->topic->log->is_replica && (jobs->count > 0 || code == WALRUS_E_RANGE) ? WALRUS_OK : code;
+}
+
+enum walrus_code jobs_expire(struct walrus_cursor *handle, uint64_t first, const struct letter_target *target,
+                             uint64_t *moved, struct walrus_error *error)
+{
+    struct group_cursor *cursor = handle->shared;
+    struct walrus_entries jobs = {0};
+    enum walrus_code code = begin(handle, NO_JOBS, error);
+    if (code != WALRUS_OK)
+        return code;
+    if (target && !atomic_load(&cursor->exists))
+        code = checkpoint_locked(cursor, group_cursor_low_locked(cursor), error);
+    if (code == WALRUS_OK && target)
+        code = dead_letter_prepare_locked(cursor, error);
+    if (code == WALRUS_OK)
+        code = gather_expired_locked(cursor, first, &jobs, error);
+    const struct walrus_run run = {first, first + jobs.count};
+    if (code == WALRUS_OK && jobs.count > 0 && target) {
+        code = reach_locked(cursor, (struct selection){&run, 1}, error);
+        if (code == WALRUS_OK)
+            code = dead_letter_move_expired_locked(handle, &jobs, target, error);
+        *moved += code == WALRUS_OK ? jobs.count : 0;
+    } else if (code == WALRUS_OK && jobs.count > 0) {
+        code = cancel_locked(cursor, (struct selection){&run, 1}, WALRUS_EXPIRED, &(uint64_t){0}, error);
+        cursor_end_taking_away_locked(cursor);
+    }
+    finish(cursor);
+    walrus_entries_free(&jobs);
     return code;
 }
 

@@ -17,6 +17,13 @@ enum walrus_code jobs_reschedule(struct walrus_cursor *handle, const struct walr
 enum walrus_code jobs_snooze(struct walrus_cursor *handle, uint64_t sequence, uint64_t count, uint32_t delay_ms,
                              struct walrus_error *error);
 
+struct letter_target;
+
+/* Finishes some expired jobs from `first` on (expiry.h). They move to `target` and add to *moved, or are cancelled. */
+[[nodiscard]] enum walrus_code jobs_expire(struct walrus_cursor *handle, uint64_t first,
+                                           const struct letter_target *target, uint64_t *moved,
+                                           struct walrus_error *error);
+
 /* Wakes the watches of each topic that the group consumes. */
 enum walrus_code jobs_wake_group(struct walrus_log *log, struct group *group, struct walrus_error *error);
 

@@ -30,9 +30,24 @@ void watch_list_destroy(struct watch_list *list)
     free(list);
 }
 
+static void drop_job_locked(struct watch_list *list, struct walrus_watch *watch)
+{
+    DL_DELETE(list->of_jobs, watch);
+    atomic_fetch_sub(&list->job_count, 1);
+    watch->leaving = true;
+}
+
+static void wake_job_locked(struct watch_list *list, struct walrus_watch *watch)
+{
+    drop_job_locked(list, watch);
+    watch->wake(watch->context);
+}
+
 void watch_list_wake(struct watch_list *list)
 {
     pthread_mutex_lock(&list->lock);
+    while (list->of_jobs && atomic_load(&list->of_jobs->topic->deleted))
+        wake_job_locked(list, list->of_jobs);
     /* New watches come before the first one, so a walk meets none that was made after it began, and ends. */
     struct walrus_watch *watch = list->first;
     while (watch) {
@@ -50,17 +65,45 @@ void watch_list_wake(struct watch_list *list)
     pthread_mutex_unlock(&list->lock);
 }
 
-bool watch_add(struct walrus_watch *watch, struct walrus_topic *topic, void (*wake)(void *context), void *context)
+void watch_list_wake_jobs(struct watch_list *list, uint64_t end,
+                          bool (*is_over)(const struct walrus_awaited_job *job, void *context), void *context)
 {
-    *watch = (struct walrus_watch){.topic = topic, .wake = wake, .context = context};
+    pthread_mutex_lock(&list->lock);
+    for (struct walrus_watch *watch = list->of_jobs, *next = nullptr; watch && watch->job->sequence < end;
+         watch = next) {
+        next = watch->next;
+        if (!is_over || is_over(watch->job, context))
+            wake_job_locked(list, watch);
+    }
+    pthread_mutex_unlock(&list->lock);
+}
+
+/* Most callers wait for the newest job, so the search begins at the end. */
+static void add_job_locked(struct watch_list *list, struct walrus_watch *watch)
+{
+    struct walrus_watch *before = list->of_jobs ? list->of_jobs->prev : nullptr;
+    while (before && before->job->sequence > watch->job->sequence)
+        before = before != list->of_jobs ? before->prev : nullptr;
+    DL_APPEND_ELEM(list->of_jobs, before, watch);
+    atomic_fetch_add(&list->job_count, 1);
+}
+
+bool watch_add(struct walrus_watch *watch, struct walrus_topic *topic, struct walrus_awaited_job *job,
+               void (*wake)(void *context), void *context)
+{
+    *watch = (struct walrus_watch){.topic = topic, .wake = wake, .context = context, .job = job};
     pthread_mutex_lock(&topic->lock);
     struct watch_list *list = atomic_load(&topic->watches);
     if (!list && (list = list_create()))
         atomic_store(&topic->watches, list);
     if (list) {
         pthread_mutex_lock(&list->lock);
-        DL_PREPEND(list->first, watch);
-        atomic_fetch_add(&list->count, 1);
+        if (job) {
+            add_job_locked(list, watch);
+        } else {
+            DL_PREPEND(list->first, watch);
+            atomic_fetch_add(&list->count, 1);
+        }
         pthread_mutex_unlock(&list->lock);
     }
     pthread_mutex_unlock(&topic->lock);
@@ -74,11 +117,15 @@ void watch_remove(struct walrus_watch *watch)
     struct walrus_topic *topic = watch->topic;
     struct watch_list *list = atomic_load(&topic->watches);
     pthread_mutex_lock(&list->lock);
-    watch->leaving = true;
-    while (watch->running > 0)
-        pthread_cond_wait(&list->idle, &list->lock);
-    DL_DELETE(list->first, watch);
-    atomic_fetch_sub(&list->count, 1);
+    if (!watch->job) {
+        watch->leaving = true;
+        while (watch->running > 0)
+            pthread_cond_wait(&list->idle, &list->lock);
+        DL_DELETE(list->first, watch);
+        atomic_fetch_sub(&list->count, 1);
+    } else if (!watch->leaving) {
+        drop_job_locked(list, watch);
+    }
     pthread_mutex_unlock(&list->lock);
     topic_release(topic);
 }
@@ -151,7 +198,7 @@ static enum walrus_code wait_as_watch(struct walrus_topic *topic, uint64_t seque
     pthread_mutex_init(&waiter.lock, NULL);
 
     enum walrus_code code = WALRUS_OK;
-    if (!watch_add(&waiter.watch, topic, wake_waiter, &waiter)) {
+    if (!watch_add(&waiter.watch, topic, nullptr, wake_waiter, &waiter)) {
         code = error_set(error, WALRUS_E_NO_MEMORY, 0, "wait for '%s': out of memory", topic->name);
     } else {
         if (!is_settled(topic, sequence)) /* it may have come before the watch stood */

@@ -20,6 +20,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include <walrus/walrus_calls.h>
+
 #include "store/topic/topic.h"
 
 struct walrus_watch {
@@ -30,15 +32,17 @@ struct walrus_watch {
     struct walrus_watch *next, *prev;
     uint32_t running; /* calls of wake under way; the watch stays in the list meanwhile */
     bool leaving;     /* no new call is begun */
+    struct walrus_awaited_job *job; /* nullptr unless it watches one job. Once woken, it is in no list */
 };
 
 /* Made with the topic's first watch; lives as long as the topic. */
 struct watch_list {
     _Atomic size_t count;
-    atomic_bool awaits_job; /* topic_await_job() */
+    _Atomic size_t job_count; /* of `of_jobs` */
     pthread_mutex_t lock;
     /* lock; never held while wake runs */
     struct walrus_watch *first;
+    struct walrus_watch *of_jobs; /* by their sequences; these are woken under the lock */
     pthread_cond_t idle; /* a leaving watch has no call under way any more */
 };
 
@@ -50,28 +54,26 @@ void watch_list_destroy(struct watch_list *list);
 static inline void topic_wake(struct walrus_topic *topic)
 {
     struct watch_list *list = atomic_load(&topic->watches);
-    if (list && atomic_load(&list->count) > 0)
+    if (list && (atomic_load(&list->count) > 0 || atomic_load(&topic->deleted)))
         watch_list_wake(list);
 }
 
-/* Asks for one topic_wake() when a group next finishes a job. Otherwise that wakes nobody, because it frees no entry. */
-static inline void topic_await_job(struct walrus_topic *topic)
-{
-    struct watch_list *list = atomic_load(&topic->watches);
-    if (list)
-        atomic_store(&list->awaits_job, true);
-}
+/* Wakes the watches of jobs before `end` for which `is_over` is true or nullptr. The caller may hold a cursor's lock. */
+void watch_list_wake_jobs(struct watch_list *list, uint64_t end,
+                          bool (*is_over)(const struct walrus_awaited_job *job, void *context), void *context);
 
-/* Call it when a job is finished. True if the caller must then call topic_wake(). */
-static inline bool topic_ends_awaiting_job(struct walrus_topic *topic)
+static inline void topic_wake_jobs(struct walrus_topic *topic, uint64_t end,
+                                   bool (*is_over)(const struct walrus_awaited_job *job, void *context), void *context)
 {
     struct watch_list *list = atomic_load(&topic->watches);
-    return list && atomic_load(&list->awaits_job) && atomic_exchange(&list->awaits_job, false);
+    if (list && atomic_load(&list->job_count) > 0)
+        watch_list_wake_jobs(list, end, is_over, context);
 }
 
 /* Fills `watch` (the caller's memory) and puts it in place; false when out of memory. It refers to the topic until
  * watch_remove(). */
-bool watch_add(struct walrus_watch *watch, struct walrus_topic *topic, void (*wake)(void *context), void *context);
+bool watch_add(struct walrus_watch *watch, struct walrus_topic *topic, struct walrus_awaited_job *job,
+               void (*wake)(void *context), void *context);
 /* When it returns, no call is under way or will come. */
 void watch_remove(struct walrus_watch *watch);
 

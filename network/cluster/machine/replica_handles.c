@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include <utlist.h>
+#include <walrus/walrus_calls.h>
 
 #include "service/base/invariant.h"
 #include "service/base/outage.h"
@@ -22,6 +23,7 @@ struct replica_watch {
     struct walrus_watch *engine;
     void (*wake)(void *context);
     void *context;
+    const struct walrus_awaited_job *job; /* nullptr: it watches the topic, as each does after a reload */
     struct replica_watch *prev, *next;
 };
 
@@ -120,7 +122,10 @@ static enum walrus_code add_watch(struct service_topic *topic, const struct repl
     enum walrus_code code = WALRUS_E_NO_MEMORY;
     if (watch != NULL && copy != NULL) {
         *watch = *model;
-        code = walrus_watch_create(topic->engine, watch->wake, watch->context, &watch->engine, error);
+        code =
+            watch->job != nullptr
+                ? walrus_job_watch_create(topic->engine, watch->job, watch->wake, watch->context, &watch->engine, error)
+                : walrus_watch_create(topic->engine, watch->wake, watch->context, &watch->engine, error);
     }
     if (code != WALRUS_OK) {
         free(watch);
@@ -144,6 +149,13 @@ static enum walrus_code watch_create(struct service_topic *topic, void (*wake)(v
                                      void **own, struct walrus_error *error)
 {
     const struct replica_watch model = {.wake = wake, .context = context};
+    return WITH_LOG(topic->service, topic, error, add_watch(topic, &model, own, error));
+}
+
+static enum walrus_code watch_job(struct service_topic *topic, const struct walrus_awaited_job *job,
+                                  void (*wake)(void *context), void *context, void **own, struct walrus_error *error)
+{
+    const struct replica_watch model = {.wake = wake, .context = context, .job = job};
     return WITH_LOG(topic->service, topic, error, add_watch(topic, &model, own, error));
 }
 
@@ -176,6 +188,8 @@ void replica_handles_attach(struct service *service)
     for (struct replica_watch *watch = handles->watches; watch != NULL; watch = watch->next) {
         if (watch->topic->engine != NULL)
             (void)walrus_watch_create(watch->topic->engine, watch->wake, watch->context, &watch->engine, NULL);
+        if (watch->job != nullptr)
+            watch->wake(watch->context);
     }
 }
 
@@ -304,4 +318,4 @@ static enum walrus_code answer(struct service *service, struct query *query, str
     }
 }
 
-const struct service_reads replica_reads = {answer, topic_close, watch_create, watch_destroy, topic_linger};
+const struct service_reads replica_reads = {answer, topic_close, watch_create, watch_destroy, topic_linger, watch_job};

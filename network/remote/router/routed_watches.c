@@ -5,6 +5,8 @@
 
 #include <utlist.h>
 
+#include "service/core/outcomes.h"
+
 struct routed_watch {
     struct service_topic *topic; /* a handle of its own */
     struct service_watch *inner; /* NULL if it could not be renewed */
@@ -12,6 +14,7 @@ struct routed_watch {
     bool is_busy;                /* the thread that switches is using it */
     void (*wake)(void *context);
     void *context;
+    const struct walrus_awaited_job *job; /* or nullptr */
     struct routed_watch *prev, *next;
 };
 
@@ -20,11 +23,17 @@ static enum walrus_code watch_on(struct route *route, const struct routed_watch 
                                  struct service_watch **inner, struct walrus_error *error)
 {
     enum walrus_code code = routed_topic_on_route(topic, route, &topic, error);
-    return code == WALRUS_OK ? service_watch_create(topic, watch->wake, watch->context, inner, error) : code;
+    return code == WALRUS_OK ? service_watch_job(topic, watch->job, watch->wake, watch->context, inner, error) : code;
 }
 
 enum walrus_code routed_watch_create(struct service_topic *topic, void (*wake)(void *context), void *context,
                                      void **own, struct walrus_error *error)
+{
+    return routed_watch_job(topic, nullptr, wake, context, own, error);
+}
+
+enum walrus_code routed_watch_job(struct service_topic *topic, const struct walrus_awaited_job *job,
+                                  void (*wake)(void *context), void *context, void **own, struct walrus_error *error)
 {
     struct routed_shard *shard = routed(topic)->shard;
     struct route *route;
@@ -36,7 +45,7 @@ enum walrus_code routed_watch_create(struct service_topic *topic, void (*wake)(v
     }
     enum walrus_code code = route_enter(shard, USE_READ, &route, error);
     if (code == WALRUS_OK) {
-        *watch = (struct routed_watch){.topic = clone, .route = route, .wake = wake, .context = context};
+        *watch = (struct routed_watch){.topic = clone, .route = route, .wake = wake, .context = context, .job = job};
         code = watch_on(route, watch, topic, &watch->inner, error);
         pthread_mutex_lock(&shard->mutex);
         if (code == WALRUS_OK)

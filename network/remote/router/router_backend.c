@@ -216,8 +216,8 @@ static enum walrus_code close_router(struct service *service, struct walrus_erro
     return code;
 }
 
-static const struct service_reads router_reads = {answer, routed_topic_close, routed_watch_create, routed_watch_destroy,
-                                                  routed_topic_linger};
+static const struct service_reads router_reads = {
+    answer, routed_topic_close, routed_watch_create, routed_watch_destroy, routed_topic_linger, routed_watch_job};
 static const struct service_backend node_backend = {.reads = &router_reads,
                                                     .placement = &router_placement,
                                                     .submit = submit,

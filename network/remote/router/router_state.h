@@ -141,6 +141,8 @@ void routed_topics_leave_route(struct route *route);
 
 enum walrus_code routed_watch_create(struct service_topic *topic, void (*wake)(void *context), void *context,
                                      void **own, struct walrus_error *error);
+enum walrus_code routed_watch_job(struct service_topic *topic, const struct walrus_awaited_job *job,
+                                  void (*wake)(void *context), void *context, void **own, struct walrus_error *error);
 void routed_watch_destroy(void *own);
 
 /* For the thread that switches: puts each watch that is not on the current route there, and wakes it. */

@@ -1,9 +1,10 @@
-/* test_due_later.c - entries with the header walrus.not-before. */
+/* test_due_later.c - entries with the headers walrus.not-before and walrus.expires. */
 #include "scheduling.h"
 
 #include <time.h>
 
 #include <walrus/walrus_broker.h>
+#include <walrus/walrus_calls.h>
 
 #include "base/clock.h"
 #include "store/consume/cursor_worker.h"
@@ -138,6 +139,38 @@ static void a_replica_ignores_the_header_until_it_is_told(void **state)
     take_none(jobs.cursor);
     stamp.time_ns++;
     take_job(jobs.cursor, NULL, 2, 1);
+    close_jobs(temp, jobs);
+    (void)walrus_stamp_use(NULL);
+}
+
+static void a_replica_expires_jobs_by_its_stamp_from_level_8(void **state)
+{
+    constexpr unsigned OF_ONE_CALL = 4096;
+    struct temp_log *temp = *state;
+    struct walrus_stamp stamp = {.time_ns = JANUARY_31_NS};
+    struct job_metadata expiring = {0};
+    struct job_metadata malformed = {0};
+    char time[32];
+    (void)snprintf(time, sizeof time, "@%" PRIu64, (JANUARY_31_NS + HOUR_NS) / (1000 * MS_NS));
+    add_header(&expiring, WALRUS_EXPIRES, time);
+    add_header(&malformed, WALRUS_EXPIRES, "soon");
+    (void)walrus_stamp_use(&stamp);
+    struct jobs jobs = open_replica(temp);
+    walrus_replica_set_level(temp->log, 7);
+    for (unsigned i = 0; i < OF_ONE_CALL + 10; i++)
+        OK(append_with(jobs.topic, expiring, 10, &failure));
+    OK(append_with(jobs.topic, malformed, 10, &failure));
+    stamp.time_ns += HOUR_NS;
+    take_expect(jobs.cursor, 1, 0, 0, 1);
+    walrus_replica_set_level(temp->log, 8);
+    FAILS(WALRUS_E_INVALID, append_with(jobs.topic, malformed, 10, &failure));
+    stamp.time_ns--;
+    take_expect(jobs.cursor, 1, 0, 1, 1);
+    stamp.time_ns++;
+    take_none(jobs.cursor);
+    assert_true(walrus_cursor_is_searching(jobs.cursor));
+    take_expect(jobs.cursor, 1, 0, OF_ONE_CALL + 10, 1);
+    acknowledge(jobs.cursor, 0, 2); /* they were running */
     close_jobs(temp, jobs);
     (void)walrus_stamp_use(NULL);
 }
@@ -321,6 +354,7 @@ int main(void)
                                        cmocka_unit_test(the_last_header_counts_unless_it_was_for_a_dead_letter),
                                        LOG_TEST(every_kind_of_append_refuses_a_bad_time),
                                        LOG_TEST(a_replica_ignores_the_header_until_it_is_told),
+                                       LOG_TEST(a_replica_expires_jobs_by_its_stamp_from_level_8),
                                        LOG_TEST(a_job_wakes_its_group_when_it_is_due),
                                        LOG_TEST(a_clock_that_jumps_ahead_makes_jobs_due),
                                        LOG_TEST(a_waiter_is_woken_after_the_clock_has_jumped_ahead),

@@ -6,7 +6,7 @@
 #include <stdatomic.h>
 #include <time.h>
 
-#include <walrus/walrus_jobs.h>
+#include <walrus/walrus_calls.h>
 
 #include "store/topic/topic.h"
 
@@ -434,41 +434,48 @@ static void ten_thousand_watches_on_one_topic(void **state)
     temp_log_close(temp);
 }
 
-static int ignore_job(const struct walrus_job *job, void *context)
+static void count_call(void *calls)
 {
-    (void)job;
-    (void)context;
-    return 0;
+    ++*(unsigned *)calls;
 }
 
-static void a_finished_job_wakes_once_after_a_listing(void **state)
+static void a_job_wakes_only_its_own_watches(void **state)
 {
     const struct walrus_read_limits all = {.max_bytes = 100, .max_entries = 4};
-    const struct walrus_job_filter held = {.states = WALRUS_JOB_HELD};
+    const struct walrus_awaited_job jobs[] = {{"default", 3}, {"default", 1, true}, {"default", 1}, {"default", 0},
+                                              {"other", 0},   {"", 2},              {"default", 4}, {"default", 0}};
+    struct walrus_watch *watches[8];
+    unsigned calls[8] = {0};
     struct temp_log *temp = *state;
     struct walrus_entries entries = {0};
     struct walrus_cursor *cursor;
     temp_log_open(temp);
     struct walrus_topic *topic = open_topic(temp, "t", WALRUS_FRAMING_LINE, WALRUS_SYNC_NONE);
-    for (int i = 0; i < 4; i++)
+    for (int i = 0; i < 5; i++)
         OK(walrus_append(topic, "x", 1, 0, NULL, &failure));
     OK(walrus_cursor_open(topic, NULL, NULL, &cursor, &failure));
-    struct note note = {.topic = topic};
-    struct walrus_watch *made = watch(topic, take_note, &note);
+    for (int i = 0; i < 7; i++)
+        OK(walrus_job_watch_create(topic, &jobs[i], count_call, &calls[i], &watches[i], &failure));
 
-    OK(walrus_jobs_list(topic, NULL, NULL, ignore_job, NULL, NULL, &failure));
+    OK(walrus_append(topic, "x", 1, 0, NULL, &failure));
     OK(walrus_cursor_take(cursor, &all, 0, 0, &entries, &failure));
-    assert_int_equal(note.calls, 0);
-    OK(walrus_cursor_acknowledge(cursor, 2, 1, &failure));
-    assert_int_equal(note.calls, 1);
+    assert_memory_equal(calls, ((unsigned[]){0, 0, 0, 0, 0, 1, 0, 0}), sizeof calls);
+    OK(walrus_cursor_give_back(cursor, 1, 1, &failure));
     OK(walrus_cursor_acknowledge(cursor, 0, 1, &failure));
-    OK(walrus_jobs_list(topic, NULL, &held, ignore_job, NULL, NULL, &failure)); /* as each report does */
-    OK(walrus_cursor_acknowledge(cursor, 1, 1, &failure));
-    assert_int_equal(note.calls, 1);
+    assert_memory_equal(calls, ((unsigned[]){0, 1, 0, 1, 0, 1, 0, 0}), sizeof calls);
+    /* One that comes too late is woken at once. */
+    OK(walrus_job_watch_create(topic, &jobs[7], count_call, &calls[7], &watches[7], &failure));
+    OK(walrus_cursor_acknowledge(cursor, 3, 1, &failure));
+    assert_memory_equal(calls, ((unsigned[]){1, 1, 0, 1, 0, 1, 0, 1}), sizeof calls);
+    OK(walrus_topic_trim(topic, 2, &failure));
+    assert_memory_equal(calls, ((unsigned[]){1, 1, 1, 1, 1, 1, 0, 1}), sizeof calls);
+    OK(walrus_topic_delete(temp->log, "t", &failure));
+    assert_memory_equal(calls, ((unsigned[]){1, 1, 1, 1, 1, 1, 1, 1}), sizeof calls);
 
-    walrus_watch_destroy(made);
+    for (int i = 0; i < 8; i++)
+        walrus_watch_destroy(watches[i]);
     walrus_entries_free(&entries);
-    OK(walrus_cursor_close(cursor, &failure));
+    (void)walrus_cursor_close(cursor, NULL);
     walrus_topic_close(topic);
     temp_log_close(temp);
 }
@@ -479,7 +486,7 @@ int main(void)
         LOG_TEST(appends_wake_when_they_are_visible),
         LOG_TEST(a_shared_batch_wakes_all_its_topics),
         LOG_TEST(what_is_given_back_wakes),
-        LOG_TEST(a_finished_job_wakes_once_after_a_listing),
+        LOG_TEST(a_job_wakes_only_its_own_watches),
         LOG_TEST(other_topics_wake_nobody),
         LOG_TEST(arguments_are_checked),
         LOG_TEST(deleting_wakes),

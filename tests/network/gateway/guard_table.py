@@ -183,6 +183,7 @@ GUARDED = [
     Guard("OFFSETS", "read", READ, topic=TOPIC, name=GROUP),
     Guard("WORKERS", "read", READ, topic=TOPIC, name=attrgetter("group_with_cursor")),
     Guard("JOBS", "read", READ, topic=TOPIC, name=GROUP, flags=ALL_STATES, start=0, count=9),
+    Guard("CALL_FIND", "read", READ, topic=TOPIC, name="an-id", start=0),
     Guard("OUTCOMES", "read", READ, topic=TOPIC, name=GROUP, flags=9, start=0, count=0),
     Guard("LIST", "read", READ, name=NAMESPACE),
 

@@ -224,7 +224,7 @@ static bool fuzz_request(int fd, struct random_source *seed, uint64_t *served)
     /* A wait with a long time-out, and a length that is not true, have no answer that one could wait for. */
     uint64_t number = call == CONTROL_OPERATE && body.length >= 8 ? wire_load64(body.bytes) : 0;
     goes_on = goes_on && number != READ_OPERATION(QUERY_TOPIC_WAIT) && number != READ_OPERATION(QUERY_TOPIC_WATCH);
-    if (goes_on && call == CONTROL_WATCH_LOG) {
+    if (goes_on && (call == CONTROL_WATCH_LOG || call == CONTROL_AWAIT_JOB)) {
         goes_on = false;
     } else if (goes_on) {
         int code = client_receive(fd, &reply_body, &reply);

@@ -136,7 +136,78 @@ done
 "$WALRUS" consume --fail-on 65 idle --exec true 2>said && fail "--fail-on without a dead-letter topic"
 said "fail-on needs --dead-letter"
 
+# fetches CODE ANSWER ARGUMENT...
+fetches() {
+    "$WALRUS" job wait --answer "${@:3}" >answers 2>said
+    local code=$?
+    expect "job wait --answer ${*:3} ($(cat said))" "$1 $2" "$code $(xargs <answers)"
+}
+"$WALRUS" topic create later unique=1h
+expect "sequences" "0 1 2" "$(printf '%s\n' 21 x 0 | "$WALRUS" produce --call --id first later | xargs)"
+calls 124 "" 7 --id second --timeout 1ms later
+said "walrus job wait --answer later 3"
+fetches 124 "" --timeout 0 later 0
+"$WALRUS" consume -g g --fail-on 65 later --exec "$DOUBLE" 2>/dev/null
+fetches 0 42 later 0
+fetches 0 42 -g g later 0
+fetches 1 "" later 1
+fetches 0 14 later 3
+fetches 66 "" later 4
+fetches 64 "" later
+calls 1 "42 0" "21 x 0" --id first later
+"$WALRUS" trim later end >/dev/null || fail "trim"
+calls 0 14 7 --id second later
+expect "the sequence of a repeat" 3 "$(echo 7 | "$WALRUS" produce --call --id second later)"
+fetches 0 10 parts "$(echo 5 | "$WALRUS" produce --call parts)"
+append later plain && "$WALRUS" consume -g g later >/dev/null
+fetches 4 "" later 4
+
+# The failure of `later` counts until its letter is dealt with, and that of another queue does not.
+has_later_letter() { "$WALRUS" job ls failed | grep -q "from later"; }
+eventually has_later_letter
+"$WALRUS" job wait -g g later 2>said
+expect "job wait with a dead letter" 1 $?
+said "1 dead letter of 'later' waits in 'failed'"
+"$WALRUS" job wait -g g parts || fail "job wait for another queue"
+"$WALRUS" job cancel --all failed >/dev/null
+"$WALRUS" job wait -g g later || fail "job wait after a cancel"
+append own job && "$WALRUS" consume -g other --max-deliveries 1 --dead-letter own-letters own -- false 2>/dev/null
+has_own_letter() { [ -n "$("$WALRUS" cat own-letters 2>/dev/null)" ]; }
+eventually has_own_letter
+"$WALRUS" job wait -g other own 2>said
+expect "job wait with a letter in the worker's own topic" 1 $?
+
+# A caller hears of the expiry without a worker. The job is a dead letter only in a group that has a topic for them.
+calls 1 "" "a b" --expires 1ms stale
+said "job 1 of 'stale' has expired"
+append stale fresh && "$WALRUS" produce --expires 1h stale <<<soon
+fetches 3 "" -g g stale 0
+expect "jobs that run" "fresh soon" "$("$WALRUS" consume -g g stale -- echo {} | xargs)"
+expect "jobs that another group reads" "fresh soon" "$("$WALRUS" consume -g other stale | xargs)"
+"$WALRUS" group create --reader shipper
+expect "entries of a reader" "a b fresh soon" "$("$WALRUS" consume -g shipper stale | xargs)"
+fetches 3 "" -g other stale 1
+has_expired_letters() { [ "$("$WALRUS" job ls failed | grep -c 'from stale, failed in g: expired')" = 2 ]; }
+eventually has_expired_letters
+"$WALRUS" job redrive --all failed >/dev/null 2>&1
+has_ready_jobs() { [ "$("$WALRUS" job ls -g g --json stale | wc -l)" = 2 ]; }
+eventually has_ready_jobs
+expect "redriven jobs" "a b" "$("$WALRUS" consume -g g stale -- echo {} | xargs)"
+calls 64 "" job --expires 1s --delay 1m stale
+calls 64 "" job --header walrus.expires=soon stale
+
+# A caller tells of the first failure, and goes on waiting.
+caller shaky 6 -g other
+"$WALRUS" consume -g other shaky --exec 'echo no such customer >&2; exit 3' 2>/dev/null
+eventually grep -q "job 0 of 'shaky' has failed.*no such customer" said
+"$WALRUS" consume -g other shaky --exec "$DOUBLE"
+returns 0 12
+
 [ "$kind" = daemon ] || finish
+
+printf '@header\twalrus.expires=2020-01-01 00:00:00Z\nstale\tpast\nstale\tpresent\nCOMMIT\n' >"$MNT/.batch"
+expect "jobs on the mount" present "$(cat "$MNT/.drain/@g/stale")"
+printf '@header\twalrus.expires=soon\nstale\tjob\nCOMMIT\n' | dd of="$MNT/.batch" conv=notrunc 2>/dev/null && fail "a malformed expiry"
 
 # A worker on .work answers in text or by length. It need not know whether a caller waits.
 echo plain >>"$MNT/work"

@@ -5,7 +5,7 @@
 . "$(dirname "$0")/sleepers.sh"
 declare -A pids
 waiter() { # NAME ARGUMENT...
-    sleeper "$1" job wait --json "${@:2}"
+    WAITS_FOR_JOBS=1 sleeper "$1" job wait --json "${@:2}"
     pids[$1]=$!
 }
 # ends NAME CODE DEAD_LETTERS
@@ -42,8 +42,9 @@ exits 124 --timeout 100ms acked
 grep -q "4 unfinished jobs" said || fail "the message: $(cat said)"
 expect "unfinished jobs of all partitions" 2 "$(unfinished parts)"
 
-# A dead letter from before the wait does not count.
+# A dead letter from before the wait does not count once it is cancelled.
 work -n 1 --exec false --dead-letter failed failing
+eventually "$WALRUS" job cancel failed 0 >/dev/null 2>&1
 for topic in "${topics[@]}" parts; do [ "$topic" = named ] || waiter "$topic" "$topic"; done
 waiter named named 3 1 1
 waiter own -g mine own

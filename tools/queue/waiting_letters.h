@@ -1,0 +1,19 @@
+/* waiting_letters.h - finds the dead letters of a queue that nobody has redriven, cancelled or consumed. */
+#ifndef WALRUS_TOOLS_WAITING_LETTERS_H
+#define WALRUS_TOOLS_WAITING_LETTERS_H
+
+#include "service/consumer/name_chain.h"
+
+struct waiting_letters {
+    uint64_t count;
+    char topic[WALRUS_NAME_MAX + 1]; /* where the first of them are */
+};
+
+/*
+ * Counts the letters that queue->group has made of the jobs of that name. They are in the group's dead-letter topic, or
+ * in one that a worker has named. So if the first has none although the queue `has_had_letters`, all topics are tried.
+ */
+enum walrus_code waiting_letters_find(struct service *log, const struct name_chain *queue, bool has_had_letters,
+                                      struct waiting_letters *found, struct walrus_error *error);
+
+#endif
