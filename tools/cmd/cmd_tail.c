@@ -75,7 +75,7 @@ const struct command cmd_tail = {
     .doc = "Prints the last entries of each TOPIC, or of each of its partitions. A directory stands for all topics "
            "below it. Consumes nothing.\vWith several topics or a directory, a line ==> NAME <== comes before the "
            "entries of each, except with --format or --json. -f also follows the topics that appear in a directory "
-           "later, and goes on when one of several topics is deleted. If a TOPIC is renamed and a new topic takes its "
+           "later, and goes on when one of several topics is deleted. If a TOPIC is rotated and a new topic takes its "
            "name, -f follows both.\nWithout a mount, -f "
            "opens the log only briefly when it has changed, so producers are not locked out. It keeps following when "
            "a mount starts or stops.\n--json prints one object per entry: sequence, offset, time_ns, length, and data "

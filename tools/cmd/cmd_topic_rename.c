@@ -85,8 +85,8 @@ const struct command cmd_topic_rename = {
     .arguments = "TOPIC NEW",
     .arguments_min = 2,
     .arguments_max = 2,
-    .doc = "Renames a topic, atomically and durably, as mv does on a mount. Its entries, settings, cursors, jobs and "
-           "open files go with it, and the old name is free.\v"
+    .doc = "Renames a topic, atomically and durably, as mv does on a mount. Its entries, settings, cursors and "
+           "jobs go with it, and the old name is free.\v"
            "If NEW adds a number or a date to the name, as app.1 does to app, the rename is a rotation: consumers of "
            "the old name finish the topic, and the next topic of that name gets its settings and groups. A rotation "
            "is refused while a Kafka group has entries left.\n"

@@ -429,7 +429,7 @@ const struct command cmd_consume = {
         "While the log is mounted, several workers of one group share the entries.\n"
         "A partitioned topic is consumed from all partitions in turn; order holds within each. A job then also finds "
         "WALRUS_ENTRY_PARTITION. To consume one partition, name it: TOPIC/3.\n"
-        "If a topic was renamed, as by a rotation, its name still delivers what the group has left there, and then the new topic.\n"
+        "After a rotation, a name still delivers what the group has left in the rotated topic, and then the new one.\n"
         "Without --follow, the command still waits for the entries that it has delayed. It does not wait for entries "
         "that were produced for later, or whose key another worker holds.\n"
         "A job finds WALRUS_ENTRY_TOPIC, WALRUS_ENTRY_SEQUENCE, WALRUS_ENTRY_DELIVERY (1, 2, ... across workers) and "
