@@ -44,6 +44,12 @@ sed -i s/a/b/
 sed s/a/b/w\\ file
 sed s/a/b/e
 awk 1 file
+awk '/a/, /b/'
+awk -v n=0 'n++'
+awk -v n=0 '{ n += $1; print n }'
+awk -v n=a '{ sub(/$/, $1, n); print n }'
+awk -v RS=, 1
+awk '{ printf "%s", $1 }'
 awk '{ print > "file" }'
 awk '{ system("true") }'
 awk '{ print | "cat" }'

@@ -190,12 +190,15 @@ piped 69 --coprocess --dead-letter wrong excess excess-out false
 said "has not read any input"
 piped 69 --coprocess -f '%s\n\n' excess excess-out cat
 said "exactly one line"
-# A slow filter's greeting must not pass for its first answer, whether it is flushed at once or with that answer.
-echo 2 >>mnt/excess
-piped 69 --coprocess excess excess-out sh -c 'echo loading; while read -r n; do sleep 0.3; echo $n; done'
-piped 69 --coprocess excess excess-out sh -c 'read -r n; printf "loading\n%s\n" $n; sleep 0.3; cat'
 expect "what these have stored" "" "$(cat mnt/excess-out mnt/wrong 2>/dev/null)"
 
+# A greeting must not pass for the first answer, whether it is flushed at once or with that answer.
+fresh greeted 2
+piped 69 --coprocess greeted greeted-out sh -c 'echo loading; while read -r n; do sleep 0.5; echo $n; done'
+has ""
+fresh unflushed 2
+piped 69 --coprocess unflushed unflushed-out sh -c 'read -r n; printf "loading\n%s\n" $n; sleep 0.5; cat'
+has ""
 # The last answer comes only after the pipe has counted enough.
 fresh shifted 2
 piped 69 --coprocess shifted shifted-out sh -c 'read -r n; echo $n; read -r n; echo warning; read -r _; echo $n'
