@@ -40,6 +40,13 @@ piped 64 --coprocess --state usage usage-out cat
 piped 64 --coprocess --follow --tick 1s usage usage-out cat
 piped 64 -j 2 usage usage-out sort
 
+# Each line of a coprocess has its own time, and the pipe holds the batch for as long as answers come. The log's
+# deadline is 10 s after the timeout, so this runs beside the other checks.
+fresh steady 70
+"$WALRUS" pipe --coprocess --job-timeout 4s --kill-after 100ms steady steady-out \
+    sh -c 'echo start >&2; while read -r n; do sleep 0.25; echo $n; done' 2>steady.said &
+steady=$!
+
 # ---- -j ----
 # Line 1 ends only after the other commands have run, so they run beside it.
 late=(sh -c 'read -r n; echo $n >>bill; [ $n != 1 ] || until [ -e go ]; do sleep 0.02; done; [ ! -e "bad$n" ] && echo $n')
@@ -162,12 +169,6 @@ printf '%s\n' hang 2 >>mnt/hanging
 piped 0 --coprocess --job-timeout 3s --dead-letter hung hanging hanging-out ./answer
 has "1 2"
 expect "the line that has taken too long" hang "$(cat mnt/hung)"
-# Each line has its own time, and the pipe holds the batch for as long as answers come.
-fresh steady 25
-piped 0 --coprocess --job-timeout 4s --kill-after 100ms steady steady-out \
-    sh -c 'echo >>starts; while read -r n; do sleep 0.25; echo $n; done'
-has "$(seq 25 | xargs)"
-starts 1
 
 # Answers are stored while later lines are open. A process that ends between two lines makes none fail.
 fresh early 2
@@ -212,6 +213,10 @@ fresh buffered 3
 "$WALRUS" pipe --coprocess buffered buffered-out sed s/^/a/ 2>hint &
 eventually grep -q flush hint
 stopped $!
+
+wait $steady || fail "a long batch: exit code $?"
+same "a long batch" <(seq 70) mnt/steady-out
+expect "what it has said" start "$(cat steady.said)"
 
 # ---- a user who has only the mount ----
 if is_root || leave_out "another user needs root"; then
