@@ -1,6 +1,5 @@
 #include "format/journal_frame.h"
 
-#include <stdckdint.h>
 #include <string.h>
 
 #include "base/bytes.h"
@@ -65,8 +64,7 @@ bool journal_range_next(const struct journal_frame *frame, const uint8_t *bytes,
     range->is_of_queue = is_round && load_le32(bytes + *at + AT_IS_OF_QUEUE) != 0;
     range->file_id = is_round ? load_le64(bytes + *at + AT_FILE_ID) : frame->segment_id;
     *at += header_bytes;
-    int64_t end_in_file;
-    return range->length <= frame->bytes - *at && !ckd_add(&end_in_file, range->offset, range->length);
+    return range->length <= frame->bytes - *at;
 }
 
 static uint32_t checksum(const uint8_t *frame, size_t size, const struct journal_identity *journal)
