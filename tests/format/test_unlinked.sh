@@ -33,7 +33,7 @@ echo other | walrus -D renamed produce b
 "$UNLINKED_LOG" renamed a:in/between b:a in/between:b
 compare renamed renamed a b
 clean renamed
-same "former names" <(printf '%s\n' a b) <(jq -r 'select(.kind == "turn") | .name' read.json)
+same "former names, of which a plain rename leaves none" /dev/null <(jq -r 'select(.kind == "turn") | .name' read.json)
 same "renamed topics" <(printf '%s\n' '["a",1]' '["b",300]') \
     <(jq -c 'select(.kind == "topic") | [.name, .entries]' read.json | sort)
 
@@ -42,5 +42,9 @@ compare replaced renamed a
 clean renamed
 same "a replaced topic" <(printf '%s\n' '["topic","a",300]' '["unlinked","a",1]') \
     <(jq -c 'select(.kind == "topic" or .kind == "unlinked") | [.kind, .name, .entries]' read.json | sort)
+
+"$UNLINKED_LOG" renamed a:a.1
+compare rotated renamed a.1
+same "the former name of a rotated topic" <(echo a) <(jq -r 'select(.kind == "turn") | .name' read.json)
 
 report

@@ -10,8 +10,8 @@
 
 enum rig_topic {
     RIG_EACH = 0, /* "a": syncs each append */
-    RIG_NONE = 1, /* "b": never syncs by itself */
-    RIG_NEW = 2,  /* "ns/c": not there at first */
+    RIG_NONE = 1, /* "a.1": never syncs by itself */
+    RIG_NEW = 2,  /* "ns/a.2": not there at first */
 };
 
 struct rig {

@@ -87,7 +87,7 @@ static void looks(struct rig *rig)
     if (rig_checked(rig, walrus_watch_create(topic, wake, NULL, &watch, &error), &error) == WALRUS_OK)
         walrus_watch_destroy(watch);
     walrus_topic_close(topic);
-    if (rig_checked(rig, walrus_topic_open(rig->log, "b", 0, NULL, &topic, &error), &error) == WALRUS_OK) {
+    if (rig_checked(rig, walrus_topic_open(rig->log, "a.1", 0, NULL, &topic, &error), &error) == WALRUS_OK) {
         rig_checked(rig, walrus_cursor_list(topic, visit_cursor, NULL, &error), &error); /* there are none */
         walrus_topic_close(topic);
     }

@@ -264,7 +264,7 @@ for_rows got_replaced
 for_rows end_replaced
 
 # tail -f stays with the topic, also once another has its name.
-name=moved rows=(". -f" ".consume -f")
+name=moved rows=(". -f")
 move_away() { t=$t-$name && rename_elsewhere "${t#*/}" && t=${t#*/} append 3 3; }
 take_name() {
     t=$t-$name
@@ -279,6 +279,16 @@ for_rows got_two
 for_rows move_away
 for_rows take_name
 for_rows end_moved
+
+# A consuming file stays with the name instead.
+name=left rows=(".consume -f")
+reuse_name() { t=$t-$name && echo x | "$WALRUS" produce -D mnt "$t"; }
+end_left() { t=$t-$name && printed "1 2 x" && stop_tail; }
+for_rows begin_moving
+for_rows got_two
+for_rows move_away
+for_rows reuse_name
+for_rows end_left
 
 # ---- It inherits a descriptor that has been read, in the same process too. With these options it does not seek.
 begin_inherited() {
