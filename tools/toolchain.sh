@@ -19,6 +19,7 @@ prefer_system_programs() {
     mkdir -p "$links" || exit 73
     for program in cc c++ gcc g++ gcov node; do
         found=$(command -v $program) || continue
+        # shellcheck disable=SC3013 # dash and busybox have -ef
         [ "$found" -ef "$links/$program" ] || ln -sfn "$found" "$links/$program"
     done
     export PATH="$links:/usr/sbin:/usr/bin:/sbin:/bin:$PATH"

@@ -1,6 +1,13 @@
-/* scripted_peers.h - the common steps of the tests with a scripted node. Include it after cmocka.h. */
+/* scripted_peers.h - the common steps of the tests with a scripted node. */
 #ifndef WALRUS_TESTS_SCRIPTED_PEERS_H
 #define WALRUS_TESTS_SCRIPTED_PEERS_H
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
 
 #include "service/base/clock.h"
 #include "network/cluster/raft/leader.h"

@@ -1,6 +1,13 @@
-/* aborts.h - tests that an invariant stops the process. Include it after cmocka.h. */
+/* aborts.h - tests that an invariant stops the process. */
 #ifndef WALRUS_TESTS_ABORTS_H
 #define WALRUS_TESTS_ABORTS_H
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
 
 #include <signal.h>
 #include <string.h>
