@@ -2,7 +2,10 @@
 #include <stdio.h>
 #include <string.h>
 
+#include <walrus/walrus_replica.h>
+
 #include "fake_cluster.h"
+#include "service/core/backend.h"
 #include "tests/service/conformance/conformance.h"
 #include "tests/service/conformance/queued_backend.h"
 
@@ -36,6 +39,8 @@ static struct service *open_sharded(const struct walrus_options *options)
     static char last_directory[300];
     struct service *router = fake_open(options, strcmp(last_directory, options->data_dir) == 0);
     (void)snprintf(last_directory, sizeof last_directory, "%s", options->data_dir);
+    for (size_t id = 0; id <= FAKE_SHARDS; id++)
+        walrus_replica_set_level(fake.shards[id].service->log, LEVEL_NEWEST);
     fake_convert();
     fake.next_shard = 2;
     /* A dead-letter topic is created on the shard of its queue. */
