@@ -36,7 +36,8 @@ and has not been written for a second. Zeros before a line are dropped, and a li
 A log's rotated files go to its topic too, oldest first, also if they are gzipped. These are the files that have the log's name with
 a number or a date at its end, such as _app.log.1_ and _app.log-20270105.gz_. Names such as _app-20270105.log_ and _old/app.log.1_,
 and the targets of a link, count once the copy has found its last file under such a name; until then they are logs of their own.
-Rotated files from before the first start are copied only if an argument matches them.
+Rotated files from before the first start are copied only if an argument matches them. They are looked for in the log's directory
+and the ones directly in it, so logrotate's _olddir_ must be one of those. At most eight files of a log may be written at a time.
 
 The command knows a file by its first line and by the bytes before its position, under any name. So it cannot notice that a file
 was truncated and then filled beyond that position with the same lines. It cannot read archives of xz, zstd or bzip2. Of a file

@@ -137,7 +137,11 @@ static int run(struct cli *cli, int argc, char **argv)
     cli_parse(cli, argc, argv, &command);
     cli->only_reads = true;
     /* The arguments are paths in a mount only if they name topics. */
-    if (!copier->has_files && cli_resolve_paths(cli, &error) != WALRUS_OK)
+    const bool is_file = access(cli->arguments[0], F_OK) == 0;
+    const enum walrus_code code = copier->has_files ? WALRUS_OK : cli_resolve_paths(cli, &error);
+    if (!copier->has_files && is_file && cli_location()->root[0] == '\0' && cli_lacks_log(cli))
+        cli_note(cli, "to copy plain files, add --files");
+    if (code != WALRUS_OK)
         return cli_fail_path(cli, &error);
     int status = copier->has_files ? CLI_OK : topic_choice_check_names(cli);
     if (status != CLI_OK || (status = find_logs(&command)) != CLI_OK)

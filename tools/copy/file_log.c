@@ -274,17 +274,21 @@ enum match : uint8_t {
     MATCH_COUNT
 };
 
-static bool may_match(const struct look *look, enum match match, const struct file_part *part,
-                      const struct file_mark *mark)
+static bool may_match(const struct look *look, enum match match, struct file_part *part, const struct file_mark *mark)
 {
     const bool is_new = part->modified_ns > look->log->place.floor_ns;
     const struct file_part *original = find_id(look->parts, mark->id);
 
-    /* The mark of a file without a line has only its id. Once that file is out of sight, the next archive has it. */
+    /*
+     * The mark of a file without a line has only its id. Once that file is out of sight, the next archive has it, or an
+     * old one that has no line either.
+     */
     if (mark->first_bytes == 0 && part != original)
-        return match == MATCH_COPIED && is_new && part->has_rotated_name &&
+        return match == (is_new ? MATCH_COPIED : MATCH_OLD) && part->has_rotated_name &&
                part->path[name_unpacked_bytes(part->path)] != '\0' &&
-               (original == nullptr || original->role == PART_HELD);
+               (original == nullptr || original->role == PART_HELD) &&
+               (is_new || (file_part_open(part) &&
+                           file_mark_start(&part->reader, &(struct file_mark){}, true) == FILE_HAS_NO_LINE));
     switch (match) {
     case MATCH_RENAMED:
         return part->id == mark->id && part->role < PART_HELD;
@@ -359,7 +363,9 @@ static bool match_marks(struct look *look)
     bool needs_more = false;
     for (unsigned i = 0; i < place->count; i++) {
         needs_more |= place->marks[i].done_bytes == 0 && (in_sight & 2U << i) == 0;
-        if (place->marks[i].done_bytes == 0 && place->marks[i].first_bytes > 0 && (found & 2U << i) == 0)
+        /* A file that was rotated without a line is not missed, but the newest may have got some. */
+        if (place->marks[i].done_bytes == 0 && (place->marks[i].first_bytes > 0 || i + 1 == place->count) &&
+            (found & 2U << i) == 0)
             parts->lost = &place->marks[i];
     }
     parts->has_lost_all = place->count > 0 && found < 2;

@@ -23,6 +23,8 @@ struct visit {
     struct file_log *log;
     struct file_parts parts;
     uint64_t unread_sum;
+    uint64_t floor_ns; /* at the look. The place's rises during the visit, maybe to the time of an unsent part */
+    bool was_full;     /* the place had no room for another mark */
 };
 
 static bool has_rested(const struct file_part *part, uint64_t ms)
@@ -258,11 +260,16 @@ static enum walrus_code copy_part(struct visit *visit, struct file_part *part, s
         cli_note(route->copier->cli, "%s: a line of more than %zu MiB became several entries", route->name,
                  FILE_LINE_MAX >> 20);
     route->is_due = route->is_behind;
-    if (code != WALRUS_OK || route->is_behind || is_live)
+    if (code != WALRUS_OK || route->is_behind)
         return code;
+    struct file_mark rest = part->mark;
+    if (is_live && !route->copier->follows && part->size > 0 && has_rested(part, LINGER_MS) &&
+        file_take_lines(&part->reader, &rest, 1, true, nullptr) > 0)
+        cli_note(route->copier->cli, "%s: the last line waits for its newline", route->name);
+    if (is_live)
+        return WALRUS_OK;
     if (part->reader.error == EBADMSG)
         tell_unread(visit, part, EBADMSG);
-    struct file_mark rest = part->mark;
     if (part->size == 0 || file_take_lines(&part->reader, &rest, 1, true, nullptr) == 0) {
         part->mark.done_bytes = part->size;
         return WALRUS_OK;
@@ -277,13 +284,33 @@ static enum walrus_code copy_part(struct visit *visit, struct file_part *part, s
 
 /* ---- the log ---- */
 
-static bool has_news(const struct file_place *place, const struct file_part *part)
+static bool has_news(const struct visit *visit, const struct file_part *part)
 {
     if (part->role == PART_LIVE)
         return true;
     if (part->number != 0)
         return part->mark.done_bytes != part->size || part->size == 0;
-    return part->role == PART_ROTATED && !part->is_twin && part->modified_ns > place->floor_ns && part->size > 0;
+    return part->role == PART_ROTATED && !part->is_twin && part->modified_ns > visit->floor_ns && part->size > 0;
+}
+
+/* A file that has grown after its mark was dropped would be sent again from its start. Reports it instead. */
+static bool is_forgotten(struct visit *visit, const struct file_part *part)
+{
+    struct copier *copier = visit->route->copier;
+
+    if (!visit->was_full || part->role != PART_ROTATED || part->number != 0 || part->born_ns == 0 ||
+        part->born_ns > visit->floor_ns || part->changed_ns <= visit->floor_ns)
+        return false;
+    if (name_is_excluded(&copier->excluded, basename(part->path), part->path))
+        return true;
+    visit->unread_sum += part->id;
+    copier->has_lost = true;
+    if (visit->log->told_sum == 0)
+        cli_note(copier->cli,
+                 "%s: missed lines: '%s' is named like a rotation of '%s', but is written along with %u others; "
+                 "--exclude it here, and copy it with another --into",
+                 visit->route->name, part->path, visit->log->path, FILE_MARKS_MAX);
+    return true;
 }
 
 static void tell_lost(struct visit *visit)
@@ -337,13 +364,15 @@ static enum walrus_code copy_parts(struct visit *visit, struct walrus_error *err
     file_log_look(log, &visit->parts);
     if (visit->parts.error != 0)
         return fail_file(error, visit->parts.error, log->path);
+    visit->floor_ns = log->place.floor_ns;
+    visit->was_full = log->place.count == FILE_MARKS_MAX;
     tell_lost(visit);
     collect_marks(visit, nullptr);
     log->has_half_line = false;
     for (size_t i = 0; code == WALRUS_OK && i < visit->parts.count && !route->is_due; i++) {
         struct file_part *part = &visit->parts.items[i];
 
-        if (has_news(&log->place, part))
+        if (has_news(visit, part) && !is_forgotten(visit, part))
             code = copy_part(visit, part, error);
         if (code == WALRUS_OK && part->role == PART_LIVE && part->size > 0) {
             route->attributes = attributes_of(part);

@@ -44,6 +44,8 @@ said "copy of another source"
 ends 66 names/none names/two.txt
 said "no file matches 'names/none'"
 "$WALRUS" copy --files --to never names/none 2>/dev/null
+"$WALRUS" copy --to never names/two.txt 2>said
+said "add --files"
 [ -e never ] && fail "a failed copy has created its target"
 
 # ---- bytes: half a line, empty lines, CRLF, zeros, a line beyond the limit, and what is not text
@@ -53,7 +55,9 @@ printf 'a\r\n\n\xff\nhal' >bytes/odd
 { head -c 17000000 /dev/zero | tr '\0' x; printf '\nnext\n'; } >bytes/long
 cp "$WALRUS" bytes/program
 mkfifo bytes/fifo
+touch -d '1 minute ago' bytes/odd
 ends 65 bytes
+said "odd: the last line waits for its newline"
 said "bytes/program' is left out, because it is binary"
 said "long: a line of more than 16 MiB"
 lists "holes long odd"
@@ -135,6 +139,34 @@ copy gone
 echo 5 >gone/app.log
 ends 65 gone
 has app.log "1 2 1 3 4 5"
+
+# ---- so is a file that was empty at the last run, unless an archive shows that it has stayed empty
+begin empty
+touch -d '1 day ago' empty/app.log
+copy empty
+packed empty 1
+: >empty/app.log
+copy empty
+add empty/app.log 1
+mv empty/app.log elsewhere
+add empty/app.log 2
+ends 65 empty
+said "after byte 0 of the file that was '$PWD/empty/app.log'"
+copy empty
+has app.log 2
+
+# ---- more files that are named like rotations, and still written, than a place has marks
+begin crowd
+for file in crowd/worker{,-{1..9}}; do echo "old $file" >"$file"; done
+touch -r crowd/worker-9 crowd/*
+copy crowd
+expect "the lines of files with equal times" 10 "$(hub cat crowd/worker | wc -l)"
+sleep 0.02
+for file in crowd/worker{,-{1..9}}; do echo new >>"$file"; done
+ends 65 crowd
+said "is named like a rotation of '$PWD/crowd/worker'"
+copy crowd --exclude 'worker-*'
+expect "their first lines" 10 "$(hub cat crowd/worker | grep -c old)"
 
 # ---- --from-end is for the first start only
 begin end
