@@ -220,4 +220,13 @@ fi
 chmod 600 modes/open
 copy modes
 expect "a later chmod" 0600 "$(mode_of open)"
+# This ACL lets user 1001 read, and not the group, although the mode then shows 0640.
+add modes/listed 1
+if python3 -c 'import os, struct
+entries = (1, 6, -1), (2, 4, 1001), (4, 0, -1), (16, 4, -1), (32, 0, -1)
+os.setxattr("modes/listed", "system.posix_acl_access", b"\2\0\0\0" + b"".join(struct.pack("<HHi", *e) for e in entries))' ||
+    leave_out "no ACLs here"; then
+    copy modes
+    expect "a file with an ACL" 0600 "$(mode_of listed)"
+fi
 finish

@@ -7,5 +7,8 @@ if get_option('mount')
   if with_network
     test('tools copy files model', python, args: files('files_model.py'), env: manual_environment,
       depends: mounting_programs, suite: ['programs', 'extra'], timeout: 300)
+    # libfaketime and strace do not work with the sanitizers.
+    test('tools copy observed', bash, args: files('observed.sh'), env: manual_environment, depends: mounting_programs,
+      suite: 'plain', timeout: 120)
   endif
 endif

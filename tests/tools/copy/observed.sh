@@ -1,0 +1,37 @@
+#!/bin/bash
+# What only faketime and strace show of walrus copy --files: a source that falls silent, and the sync before lines are sent.
+# shellcheck source=tests/fs/lib.sh
+# shellcheck disable=SC2317 # conditions are called by name
+. "$(dirname "$0")/../../fs/lib.sh"
+: "${WALRUS:?}"
+for program in curl faketime strace; do command -v $program >/dev/null || skip "needs $program"; done
+setup
+cd "$WORK" || exit 99
+unset WALRUS_DATA_DIR
+read -r port page < <(python3 -c 'import socket; print(*(s.getsockname()[1] for s in [socket.create_server(("127.0.0.1", 0)) for _ in "12"]))')
+copier='' server=''
+trap 'kill -9 $copier $server 2>/dev/null; cleanup' EXIT
+echo 1 >app.log
+
+# ---- an hour ago, one source followed and another ran once. Only the first has promised to report again
+past=(env "LD_PRELOAD=$(faketime -m -f +0 printenv LD_PRELOAD)" FAKETIME=-1h FAKETIME_DONT_FAKE_MONOTONIC=1 NO_FAKE_STAT=1)
+"${past[@]}" "$WALRUS" copy --files --to hub --into once app.log || fail "the single run"
+"${past[@]}" "$WALRUS" copy --files --follow --to hub --into follower app.log & copier=$!
+has_arrived() { [ "$("${past[@]}" "$WALRUS" -D hub cat follower/app.log 2>/dev/null)" = 1 ]; }
+eventually has_arrived
+kill "$copier"
+wait "$copier"
+
+"$WALRUS" serve -D hub --port "$port" -o "metrics=127.0.0.1:$page" 2>hub.said & server=$!
+silent() { curl -s "http://127.0.0.1:$page/metrics" | grep 'reason="silent".* 1$' | grep -o '[a-z]*/copy:' | xargs; }
+are_silent() { [ "$(silent)" = "$1" ]; }
+eventually are_silent follower/copy:
+"$WALRUS" copy --files --follow --to hub --into follower app.log & copier=$!
+eventually are_silent ""
+
+# ---- lines that a power cut could take from the file must not be in the target
+if strace -o /dev/null true 2>/dev/null || leave_out "strace may not trace"; then
+    strace -f -y -e trace=fdatasync -o calls "$WALRUS" copy --files --to hub --into traced app.log
+    grep -q "fdatasync([0-9]*<$PWD/app.log>" calls || fail "the file was not synced: $(<calls)"
+fi
+finish
