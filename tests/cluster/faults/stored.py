@@ -152,7 +152,9 @@ def look_at_queues(node):
     return {
         "level": node.status()["level"],
         "queues": sorted(rows(node, "group ordered", "group", "ls", "--json"), key=str),
-        "positions": sorted(steady(rows(node, "group topic cursor lag", "group", "describe", "--json")), key=str),
+        # The releases that wrote the descriptions did not list the cursors on deleted rotated topics.
+        "positions": sorted((row for row in steady(rows(node, "group topic cursor lag", "group", "describe", "--json"))
+                             if ".deleted-" not in row["topic"]), key=str),
     }
 
 
