@@ -9,6 +9,7 @@
 #include "service/base/array.h"
 #include "service/base/clock.h"
 #include "service/base/shell_word.h"
+#include "service/consumer/name_chain.h"
 #include "service/core/broker.h"
 #include "service/core/outcomes.h"
 #include "service/parse/binary.h"
@@ -168,6 +169,45 @@ static enum walrus_code ask(struct produce_wait *wait, struct call_queue *queue,
     return service_outcomes(topic, &request, error);
 }
 
+/* ---- naming a call ---- */
+
+/*
+ * Sequences begin anew after a rotation. So that a caller never gets another one's answer, a plain sequence means the
+ * oldest topic of the name that has it, and a call of a later topic is written SEQUENCE@ID.
+ */
+static struct name_chain list_holders(struct service *log, const char *name)
+{
+    struct name_chain holders = {.name = name, .since_ns = 1};
+
+    if (log != nullptr)
+        (void)chain_update(&holders, log, &(struct walrus_error){0});
+    return holders;
+}
+
+/* `topic_id` is 0 for a plain sequence. */
+static const struct chain_link *find_holder(const struct name_chain *holders, uint64_t sequence, uint64_t topic_id)
+{
+    const struct chain_link *link = holders->links;
+
+    while (link != nullptr && (topic_id != 0 ? link->row.id != topic_id : link->row.next_sequence <= sequence))
+        link = link->next;
+    return link;
+}
+
+/* The text lasts until the next call. */
+static const char *call_text(const struct name_chain *holders, const struct call_queue *queue, uint64_t sequence)
+{
+    static char text[sizeof("18446744073709551615@18446744073709551615")];
+    const struct chain_link *meant = find_holder(holders, sequence, 0);
+    const int length = snprintf(text, sizeof(text), "%" PRIu64, sequence);
+
+    if (meant == nullptr) /* a node that is behind may not have the job yet */
+        meant = chain_current(holders);
+    if (meant == nullptr || meant->row.id != queue->identity.id)
+        (void)snprintf(text + length, sizeof(text) - (size_t)length, "@%" PRIu64, queue->identity.id);
+    return text;
+}
+
 /* ---- appending ---- */
 
 /* Whether set->info is that of its only topic, which saves a round trip. */
@@ -212,6 +252,7 @@ enum walrus_code produce_wait_prepare(struct produce_wait *wait, const struct to
 
     if (code != WALRUS_OK)
         return code;
+    wait->log = set->found.service;
     if (wait->queue_count == 0 && wait->group[0] != '\0')
         refuse_reader(wait, set->found.service);
     for (*queue = (uint32_t)wait->queue_count; (*queue)-- > 0;) {
@@ -255,13 +296,16 @@ uint64_t produce_wait_find_first(struct produce_wait *wait, uint32_t *queue, str
     return sequence;
 }
 
-static void print_sequences(const struct call_queue *queue, uint64_t first, size_t count)
+static void print_sequences(struct service *log, const struct call_queue *queue, uint64_t first, size_t count)
 {
+    struct name_chain holders = list_holders(log, queue->identity.name);
+
     for (uint64_t sequence = first; sequence < first + count; sequence++) {
         if (queue->partition != NO_PARTITION)
             out_printf(&std_out, "%" PRIu32 "/", queue->partition);
-        out_printf(&std_out, "%" PRIu64 "\n", sequence);
+        out_printf(&std_out, "%s\n", call_text(&holders, queue, sequence));
     }
+    chain_free(&holders);
     (void)out_flush(&std_out);
 }
 
@@ -275,7 +319,7 @@ void produce_wait_add(struct produce_wait *wait, uint32_t queue, uint64_t sequen
         return;
     }
     if (wait->prints_sequences) {
-        print_sequences(to, sequence, count);
+        print_sequences(wait->log, to, sequence, count);
         return;
     }
     if (!ARRAY_RESERVE(&to->calls, &to->capacity, to->count + count) ||
@@ -410,18 +454,20 @@ static void close_queues(void *context)
 }
 
 /* The sequence that the user gets must outlast a power cut, or it could come to mean another caller's job. */
-static void tell_how_to_fetch(const struct produce_wait *wait)
+static void tell_how_to_fetch(const struct produce_wait *wait, struct service *log)
 {
     const struct call_queue *queue = next_queue(wait);
     const uint64_t sequence = queue->calls[queue->printed_count].sequence;
     const bool has_group = wait->group[0] != '\0';
+    struct name_chain holders = list_holders(queue->topic != NULL ? log : nullptr, queue->identity.name);
 
     if (queue->topic != NULL)
         (void)service_topic_sync(queue->topic, &(struct walrus_error){0});
-    cli_note(
-        wait->cli, "job %" PRIu64 " was stored%s; `walrus job wait %s%s%s--answer %s %" PRIu64 "` prints its answer",
-        sequence, wait->printed_count + 1 < wait->job_count ? ", as were the later ones" : "", has_group ? "-g " : "",
-        has_group ? SHELL_WORD(wait->group) : "", has_group ? " " : "", SHELL_OPERAND(queue->identity.name), sequence);
+    cli_note(wait->cli, "job %" PRIu64 " was stored%s; `walrus job wait %s%s%s--answer %s %s` prints its answer",
+             sequence, wait->printed_count + 1 < wait->job_count ? ", as were the later ones" : "",
+             has_group ? "-g " : "", has_group ? SHELL_WORD(wait->group) : "", has_group ? " " : "",
+             SHELL_OPERAND(queue->identity.name), call_text(&holders, queue, sequence));
+    chain_free(&holders);
 }
 
 static int await_calls(struct produce_wait *wait, struct look *look)
@@ -444,7 +490,7 @@ static int await_calls(struct produce_wait *wait, struct look *look)
         cli_note(wait->cli, "timed out before the %s of %zu %s", noun_for(left, "answer", "answers"), left,
                  noun_for(left, "job", "jobs"));
     if (left > 0 && !wait->is_fetch && status != CLI_BROKEN_PIPE)
-        tell_how_to_fetch(wait);
+        tell_how_to_fetch(wait, look->log);
     close_queues(&waiting);
     return status == CLI_OK ? wait->status : status;
 }
@@ -462,7 +508,8 @@ int produce_wait_run(struct produce_wait *wait, struct topic_set *set, struct lo
     return await_calls(wait, look);
 }
 
-int produce_wait_fetch(struct produce_wait *wait, struct look *look, const char *name, uint64_t sequence)
+static int fetch_from(struct produce_wait *wait, struct look *look, const char *name, uint64_t sequence,
+                      uint64_t topic_id)
 {
     struct service_topic *topic = NULL;
     struct walrus_topic_info info = {0};
@@ -476,6 +523,10 @@ int produce_wait_fetch(struct produce_wait *wait, struct look *look, const char 
         return cli_error(wait->cli, CLI_USAGE, "'%s' is a directory; for a partition, write PARTITION/SEQUENCE", name);
     if (code != WALRUS_OK)
         return cli_fail(wait->cli, &error, NULL);
+    if (topic_id != 0 && info.id != topic_id)
+        return cli_error(
+            wait->cli, CLI_NO_INPUT,
+            "the topic of this job was deleted or renamed; if `walrus topic ls` shows it, give its new name");
     if (sequence >= info.next_sequence)
         return cli_error(wait->cli, CLI_NO_INPUT, "'%s' has no entry %" PRIu64 " yet", name, sequence);
     if (wait->group[0] != '\0')
@@ -485,6 +536,22 @@ int produce_wait_fetch(struct produce_wait *wait, struct look *look, const char 
     wait->is_fetch = true;
     produce_wait_add(wait, add_queue(wait, (struct call_queue){{info.id, info.created_ns, name}}), sequence, 1);
     return await_calls(wait, look);
+}
+
+int produce_wait_fetch(struct produce_wait *wait, struct look *look, const char *name, uint64_t sequence,
+                       uint64_t topic_id)
+{
+    struct name_chain holders = list_holders(look->log, name);
+    const struct chain_link *meant = find_holder(&holders, sequence, topic_id);
+
+    if (meant != nullptr && !meant->row.is_partitioned) {
+        topic_id = meant->row.id;
+        name = meant->path[0] != '\0' ? meant->path : name;
+    }
+    const int status = fetch_from(wait, look, name, sequence, topic_id);
+
+    chain_free(&holders);
+    return status;
 }
 
 void produce_wait_free(struct produce_wait *wait)

@@ -19,6 +19,7 @@ struct produce_wait {
     size_t queue_count, queue_capacity;
     uint32_t *order; /* the queue of each job */
     size_t job_count, order_capacity;
+    struct service *log; /* of the last produce_wait_prepare() */
     size_t printed_count;
     int status;    /* an exit code, for the jobs so far */
     bool is_fetch; /* see produce_wait_fetch() */
@@ -40,8 +41,12 @@ void produce_wait_add(struct produce_wait *wait, uint32_t queue, uint64_t sequen
 /* Closes `set`, and waits through look->log, which it may close and open again. Returns an exit code. */
 int produce_wait_run(struct produce_wait *wait, struct topic_set *set, struct look *look);
 
-/* `job wait --answer`: the same for a job that another command has added. Each outcome has its own exit code. */
-int produce_wait_fetch(struct produce_wait *wait, struct look *look, const char *name, uint64_t sequence);
+/*
+ * `job wait --answer`: the same for a job that another command has added. Each outcome has its own exit code.
+ * `topic_id` is that of SEQUENCE@ID, or else 0.
+ */
+int produce_wait_fetch(struct produce_wait *wait, struct look *look, const char *name, uint64_t sequence,
+                       uint64_t topic_id);
 
 void produce_wait_free(struct produce_wait *wait);
 

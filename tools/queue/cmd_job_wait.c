@@ -42,7 +42,8 @@ struct job_wait {
     const char *group;
     bool has_group;
     bool prints_answer;
-    uint64_t *named; /* the sequences of the command line, ascending; without any, all jobs are awaited */
+    uint64_t topic_id; /* of SEQUENCE@ID, or 0 */
+    uint64_t *named;   /* the sequences of the command line, ascending; without any, all jobs are awaited */
     size_t named_count;
     size_t named_done;
     uint64_t failures;      /* of those that are done */
@@ -82,7 +83,10 @@ static void take_partition(struct job_wait *wait)
 static void parse_sequences(struct job_wait *wait, struct argp_state *state)
 {
     char **words = wait->cli->arguments + 1;
+    char *mark = wait->prints_answer ? strchr(words[0], '@') : nullptr;
 
+    if (mark != nullptr && cli_parse_u64(mark + 1, &wait->topic_id))
+        *mark = '\0';
     wait->named_count = wait->cli->argument_count - 1;
     wait->named = calloc(wait->named_count, sizeof(*wait->named));
     if (wait->named == NULL)
@@ -441,7 +445,7 @@ static int print_answer(struct job_wait *wait)
 
     (void)snprintf(call.group, sizeof(call.group), "%s", wait->has_group ? wait->group : "");
     cli_catch_signals();
-    const int status = produce_wait_fetch(&call, &wait->look, wait->chain.name, wait->named[0]);
+    const int status = produce_wait_fetch(&call, &wait->look, wait->chain.name, wait->named[0], wait->topic_id);
     produce_wait_free(&call);
     return status;
 }
@@ -516,7 +520,8 @@ const struct command cmd_job_wait = {
            "such as TOPIC/0. Without a daemon, start the wait before the workers, which keep the log locked.\n\n"
            "--answer works for an hour after the job, as often as you ask. It exits with 0 for an answer, 1 if the job "
            "has failed, 3 if the job has expired, 4 if it is done but its answer is not kept, and 124 if it is still "
-           "unfinished. It needs -g only if several groups work on TOPIC.\n"
+           "unfinished. It needs -g only if several groups work on TOPIC. After a rotation, --call can print "
+           "SEQUENCE@ID; pass that on as it is.\n"
            "--json: one object: topic, group, unfinished, dead_letters.",
     .options = options,
     .run = run_job_wait,

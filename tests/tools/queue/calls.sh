@@ -162,6 +162,19 @@ fetches 0 10 parts "$(echo 5 | "$WALRUS" produce --call parts)"
 append later plain && "$WALRUS" consume -g g later >/dev/null
 fetches 4 "" later 4
 
+# A rotation begins the sequences anew, and each caller still gets its own answer.
+"$WALRUS" topic create turned && append turned 1 && "$WALRUS" consume -g other turned >/dev/null
+before=$(echo 3 | "$WALRUS" produce --call -g other turned)
+"$WALRUS" topic rename turned turned.1 >/dev/null 2>&1 || fail "rotation"
+fetches 124 "" -g other --timeout 0 turned "$before"
+"$WALRUS" topic create turned
+mapfile -t after < <(seq 4 6 | "$WALRUS" produce --call -g other turned)
+"$WALRUS" consume -g other turned --exec "$DOUBLE"
+fetches 0 6 turned "$before"
+fetches 0 10 turned "${after[1]}"
+fetches 0 12 turned "${after[2]}"
+fetches 66 "" calc "${after[1]}"
+
 # The failure of `later` counts until its letter is dealt with, and that of another queue does not.
 has_later_letter() { "$WALRUS" job ls failed | grep -q "from later"; }
 eventually has_later_letter
