@@ -13,7 +13,8 @@ libwalrus - a message log engine: topics, batches, cursors, recovery
 
 Recompile a program that was linked with *libwalrus.so.0*. Until then it keeps using the old library, which can stay installed
 but may refuse a log that this version has written. The calls that the guides and *examples/* show have the same names and
-arguments. The compiler points out the others, which are listed here without their prefix *walrus\_*:
+arguments. The compiler points out the others, which are listed here above their replacements, without the prefix
+*walrus\_*:
 
 *group\_configure*, *group\_set\_backoff*, *\_ordered*, *\_paused*, *\_max\_running*, *\_rate*
 	*group\_configure*, with a *struct walrus\_group\_settings* and a flag for each setting
