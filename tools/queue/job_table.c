@@ -72,7 +72,8 @@ static void add_failure(struct buffer *text, const struct service_job *job)
         add_part(text, ": ", job->detail);
     } else if (job->reason.length > 0) {
         add_part(text, ": ", job->reason);
-        buffer_printf(text, " (no worker said why)");
+        if (job->reason.length != strlen("expired") || memcmp(job->reason.data, "expired", job->reason.length) != 0)
+            buffer_printf(text, " (no worker said why)");
     }
 }
 

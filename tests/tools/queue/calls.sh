@@ -162,6 +162,12 @@ fetches 0 10 parts "$(echo 5 | "$WALRUS" produce --call parts)"
 append later plain && "$WALRUS" consume -g g later >/dev/null
 fetches 4 "" later 4
 
+# Each group answers a call that names none, and a caller gets the answer of the group that it asks for.
+"$WALRUS" topic create two && echo job | "$WALRUS" produce --call two >/dev/null
+for group in g other; do "$WALRUS" consume -g "$group" two --exec "echo by $group"; done
+fetches 0 "by g" -g g two 0
+fetches 0 "by other" -g other two 0
+
 # A rotation begins the sequences anew, and each caller still gets its own answer.
 "$WALRUS" topic create turned && append turned 1 && "$WALRUS" consume -g other turned >/dev/null
 before=$(echo 3 | "$WALRUS" produce --call -g other turned)
@@ -182,6 +188,8 @@ eventually has_later_letter
 expect "job wait with a dead letter" 1 $?
 said "1 dead letter of 'later' waits in 'failed'"
 "$WALRUS" job wait -g g parts || fail "job wait for another queue"
+"$WALRUS" group create neighbor --max-deliveries 3 --dead-letter failed && "$WALRUS" consume -g neighbor later >/dev/null
+"$WALRUS" job wait -g neighbor later || fail "job wait for another group with the same dead-letter topic"
 "$WALRUS" job cancel --all failed >/dev/null
 "$WALRUS" job wait -g g later || fail "job wait after a cancel"
 append own job && "$WALRUS" consume -g other --max-deliveries 1 --dead-letter own-letters own -- false 2>/dev/null
@@ -202,6 +210,7 @@ expect "entries of a reader" "a b fresh soon" "$("$WALRUS" consume -g shipper st
 fetches 3 "" -g other stale 1
 has_expired_letters() { [ "$("$WALRUS" job ls failed | grep -c 'from stale, failed in g: expired')" = 2 ]; }
 eventually has_expired_letters
+expect "expired jobs that blame a worker" 0 "$("$WALRUS" job ls failed | grep -c 'expired (no worker')"
 "$WALRUS" job redrive --all failed >/dev/null 2>&1
 has_ready_jobs() { [ "$("$WALRUS" job ls -g g --json stale | wc -l)" = 2 ]; }
 eventually has_ready_jobs
@@ -291,6 +300,13 @@ if [ "$(id -u)" = 0 ]; then
     wait $!
     echo 22 | as 1003 1003 produce --wait calc 2>said
     expect "a user who may only write" "77 21" "$? $(cat shared/calc)"
+    # An expiry is no way to write to another user's topic.
+    touch shared/private && chmod 600 shared/private && chown 1001 shared/private
+    as 1001 1000 group create mine --dead-letter private || fail "a user's group"
+    chown 1002 shared/private
+    as 1001 1000 produce --header walrus.expires=@1 calc <<<planted && as 1001 1000 produce calc <<<last
+    expect "the last job of the user's group" last "$(as 1001 1000 consume -g mine calc | tail -n 1)"
+    expect "another user's topic" "" "$(cat shared/private)"
     "$WALRUS" -D shared.data umount shared
 fi
 
