@@ -97,12 +97,12 @@ class Upgrade(unittest.TestCase):
         walrus("topic", "rm", name)
         walrus("group", "rm", name)
 
-    def rotate(self, node, name):
-        """Makes the changes that level 7 applies differently. Returns the retention of the name's second topic."""
+    def rename(self, node, name):
+        """Only from level 8 on is this no rotation. Returns the retention of the name's second topic."""
         node.walrus("topic", "create", "--retention", "all", name)
         node.walrus("produce", name, input="first\n")
         node.walrus("consume", "--exec", "true", name)
-        node.walrus("topic", "rename", name, f"{name}.1")
+        node.walrus("topic", "rename", name, f"{name}.old")
         node.walrus("produce", name, input="second\n")
         return next(line for line in node.walrus("topic", "config", name).split() if line.startswith("retention="))
 
@@ -134,7 +134,7 @@ class Upgrade(unittest.TestCase):
         self.assert_commands_work(WALRUS, last, "new-command")
         self.assert_commands_work(self.old, first, "old-command")
         self.assertIn(f"node {last.id} supports only level {OLDEST_LEVEL}", first.attempt("cluster", "upgrade").stderr)
-        self.assertNotEqual(self.rotate(first, "early"), "retention=all")
+        self.assertEqual(self.rename(first, "early"), "retention=all")
         insist(first, "cluster", "verify")
         restart(last, WALRUS, Node.stop)
         self.assertEqual(first.status()["level"], OLDEST_LEVEL)
@@ -144,7 +144,7 @@ class Upgrade(unittest.TestCase):
             self.assert_stays_out(node)
             restart(node, WALRUS, Node.kill)
         self.assert_stays_out(cluster.prepare(9))
-        self.assertEqual(self.rotate(first, "late"), "retention=all")
+        self.assertNotEqual(self.rename(first, "late"), "retention=all")
         self.assertEqual([(status["level"], len(status["nodes"])) for status in map(Node.status, cluster.nodes)],
                          [(NEWEST_LEVEL, len(cluster.nodes))] * len(cluster.nodes))
         for each in files:
