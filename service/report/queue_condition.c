@@ -237,7 +237,7 @@ static const char *sentence_of(enum queue_condition condition, const struct serv
     case QUEUE_BEHIND:
         if (may_be_pipe(report))
             return is_pipe
-                       ? "the pipe has not caught up; if the lag grows, make its command faster"
+                       ? "the pipe has not caught up; if the lag grows, add -j N or make its command faster"
                        : "the group runs one job at a time, and has not caught up; if the lag grows, make jobs faster";
         return "the workers have not caught up; if the lag grows, start more";
     case QUEUE_LIMITED:

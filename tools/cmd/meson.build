@@ -22,6 +22,5 @@ tool_sources += files(
   'produce_append.c',
   'produce_input.c',
   'produce_route.c',
-  'produce_wait.c',
 )
 tool_sources += files(curses.found() ? 'cmd_top.c' : 'cmd_top_missing.c')

@@ -6,7 +6,7 @@
 #include "tools/cli/pipe_input.h"
 #include "tools/cli/progress.h"
 #include "tools/cmd/produce_route.h"
-#include "tools/cmd/produce_wait.h"
+#include "tools/queue/produce_wait.h"
 #include "tools/cli/topic_set.h"
 
 enum produce_sync { PRODUCE_SYNC_POLICY, PRODUCE_SYNC_END, PRODUCE_SYNC_EACH };

@@ -18,7 +18,7 @@
 #include "service/parse/words.h"
 #include "tools/cli/progress.h"
 #include "tools/cli/shared_options.h"
-#include "tools/cmd/produce_wait.h"
+#include "tools/queue/produce_wait.h"
 #include "tools/queue/waiting_letters.h"
 #include "tools/report/job_waiter.h"
 

@@ -8,5 +8,6 @@ tool_sources += files(
   'cmd_job_wait.c',
   'job_table.c',
   'letter_target.c',
+  'produce_wait.c',
   'waiting_letters.c',
 )

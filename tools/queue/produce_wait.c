@@ -1,4 +1,4 @@
-#include "tools/cmd/produce_wait.h"
+#include "tools/queue/produce_wait.h"
 
 #include <errno.h>
 #include <inttypes.h>
