@@ -287,10 +287,12 @@ static void tell_turn(const struct name_chain *chain, const struct chain_link *b
     const struct chain_link *last = last_of(chain);
     const char *name = chain->name;
 
-    if (before == nullptr && !chain->starts_anew && last != nullptr && last->place != LINK_CURRENT && last->path[0] != '\0')
+    if (before == nullptr && !chain->starts_anew && last != nullptr && last->place != LINK_CURRENT &&
+        last->path[0] != '\0')
         tell(chain, CHAIN_TURNED, "no topic has the name '%s' now; finishing '%s', which had it last", name,
              last->path);
-    if (last == nullptr || last->place != LINK_CURRENT || (!chain->starts_anew && (before == nullptr || before == last)))
+    if (last == nullptr || last->place != LINK_CURRENT ||
+        (!chain->starts_anew && (before == nullptr || before == last)))
         return;
     if (chain->starts_anew || before->place == LINK_MOVED)
         tell(chain, CHAIN_TURNED, "following the new '%s' from its first entry", name);

@@ -2,10 +2,10 @@
 """Builds and installs walrus on a stock Debian 12, and runs the commands of installing.md, running.md and
 cluster.md there, and the guides' units. On new machines, it then upgrades the last release while it is in use.
 
-It needs root, debootstrap, systemd-container, micromamba and a Debian mirror. The commands are read from the pages, and a section
-of the last two pages whose commands no step has run fails the campaign. The trees stay in the cache directory with
-their ccache, so a second run downloads nothing. Delete that directory to try the installation of the build's packages
-again.
+It needs root, debootstrap, systemd-container, micromamba and a Debian mirror. The commands are read from the pages, and
+a section of the last two pages whose commands no step has run fails the campaign. The trees stay in the cache directory
+with their ccache, so a second run downloads nothing. Delete that directory to try the installation of the build's
+packages again.
 """
 import argparse
 import contextlib

@@ -330,7 +330,8 @@ class Local(Cases, MountTest):
     def test_logrotate_can_open_a_rotated_topic_for_writing_but_not_overwrite_it(self):
         for rule in "renamecopy", "shred", "shred\ndelaycompress", "shred\nrenamecopy":
             (directory := self.mnt / rule.replace("\n", "-")).mkdir()
-            (config := self.work / "rule").write_text(f"{directory}/app {{\nsu root root\nrotate 3\ncreate\ncompress\n{rule}\n}}\n")
+            config = self.work / "rule"
+            config.write_text(f"{directory}/app {{\nsu root root\nrotate 3\ncreate\ncompress\n{rule}\n}}\n")
             for day in range(5):
                 append(directory / "app", f"{day}\n")
                 run("logrotate", "--force", "--state", self.work / "state", config)
@@ -355,7 +356,8 @@ class Local(Cases, MountTest):
 
     def test_a_successor_gets_no_framing_that_a_signature_has_set(self):
         run("sh", "-c", "echo 1 | gzip >t && mv t t.1 && seq 3 >t", cwd=self.mnt)
-        self.assertEqual([json.loads(self.command("topic", "info", "--json", name))["framing"] for name in ("t.1", "t")],
+        self.assertEqual([json.loads(self.command("topic", "info", "--json", name))["framing"]
+                          for name in ("t.1", "t")],
                          ["write", "line"])
 
     def test_a_descriptor_shows_its_new_name(self):
@@ -453,7 +455,8 @@ class Users(MountTest):
         cat = self.start("cat", "mnt/.drain/open/t")
         self.assertEqual(cat.communicate(timeout=PATIENCE_SECONDS)[0], "open/t.4\nfresh\n")
         self.assertIn("skipping a topic that had the name", (self.mnt / ".walrus/errors").read_text())
-        self.assertEqual((self.mnt / ".drain/open/t").read_text(), "open/t.1-unreadable\nopen/t.2-unwritable\nprivate/t.3\n")
+        self.assertEqual((self.mnt / ".drain/open/t").read_text(),
+                         "open/t.1-unreadable\nopen/t.2-unwritable\nprivate/t.3\n")
 
     def test_a_worker_has_no_right_to_the_former_name_of_its_topic(self):
         """A worker needs no permission for a dead-letter topic that is its own topic."""
