@@ -205,6 +205,7 @@ static void test_a_time_finds_the_end_of_a_write(void **state)
     assert_int_equal(position.sequence, 200);
     assert_int_equal(position.offset, text.starts[200]);
     walrus_topic_close(topic);
+    temp_log_close(temp);
 }
 
 /* The topic begins in the middle of the run that is damaged, or of the one before it. */
@@ -278,6 +279,7 @@ static void test_other_topics_get_single_entries(void **state)
     assert_false(has_feature(temp));
     walrus_topic_close(nul);
     walrus_topic_close(unique);
+    temp_log_close(temp);
 }
 
 static void append_numbered(struct temp_log *temp, void *is_repeat)
@@ -355,6 +357,7 @@ static void test_refusals(void **state)
     OK(walrus_append_batch(topic, &none, 1, WALRUS_LINES | WALRUS_NONBLOCK, nullptr, &failure));
     assert_int_equal(info_of(topic).next_sequence, LINES);
     walrus_topic_close(topic);
+    temp_log_close(temp);
 }
 
 static void test_bytes_of_a_run(void **state)
