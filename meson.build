@@ -16,6 +16,12 @@ endif
 add_project_arguments('-D_GNU_SOURCE', '-Wshadow', '-Wstrict-prototypes', '-Wmissing-prototypes', '-Wvla',
   '-Wno-missing-field-initializers', cc.get_supported_arguments('-Wno-format-truncation'), language: 'c')
 
+# A release build is hardened, which costs no measurable time. Debian's packages bring their own options.
+if get_option('optimization') == '3' and get_option('b_sanitize') == 'none' and cc.get_id() == 'gcc' and not meson.is_subproject()
+  add_project_arguments('-fhardened', '-Wno-hardened', language: 'c')
+  add_project_link_arguments('-fhardened', '-Wno-hardened', language: 'c')
+endif
+
 if get_option('fuzz')
   add_project_arguments('-fsanitize=fuzzer-no-link', language: 'c')
 endif
