@@ -18,6 +18,8 @@ names_and_appends() {
     echo one >"$A/$t"
     echo two >>"$B/$t"
     printf three >>"$C/$t"
+    # close(2) does not wait for a last line. The same mount does, but another node cannot.
+    expect "a last line" "one two three" "$(xargs <"$C/$t")"
     echo four | on "$a" produce "$t"
     expect "appends" "one two three four" "$(xargs <"$B/$t")"
     expect "size" 19 "$(stat -c %s "$C/$t")"
