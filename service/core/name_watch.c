@@ -16,7 +16,7 @@ static struct name_watch *buckets[BUCKET_COUNT];
 
 static struct name_watch **bucket_of(const char *name)
 {
-    return &buckets[crc32_sum(0, name, strlen(name)) % BUCKET_COUNT];
+    return &buckets[crc64_sum(0, name, strlen(name)) % BUCKET_COUNT];
 }
 
 void name_watch_begin(struct name_watch *watch)
