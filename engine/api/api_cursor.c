@@ -134,7 +134,7 @@ enum walrus_code walrus_cursor_read(struct walrus_cursor *cursor, const struct w
                                error_set(error, WALRUS_E_INVALID, 0, "'limits' and 'entries' must not be NULL"));
     unsigned reserve = cursor->shared->topic->log->is_replica ? 0 : WALRUS_RESERVE;
     enum walrus_code code =
-        api_check_flags(flags, reserve | WALRUS_PEEK | WALRUS_NONBLOCK | WALRUS_AT_HAND | WALRUS_KEEP, error);
+        api_check_flags(flags, reserve | WALRUS_PEEK | WALRUS_NONBLOCK | WALRUS_AT_HAND | WALRUS_KEEP | WALRUS_LINES, error);
     if (code == WALRUS_OK && !(flags & WALRUS_PEEK))
         code = log_check_writable(cursor->shared->topic->log, error);
     if (code != WALRUS_OK)
@@ -148,7 +148,7 @@ enum walrus_code walrus_cursor_read(struct walrus_cursor *cursor, const struct w
     while (gets_past_expired(cursor, &expiring, &code, &own));
     if (expiring.moved > 0)
         atomic_fetch_add(&cursor->expired_letters, expiring.moved);
-    PROBE4(read_end, topic->id, entries->count, entries_stream_bytes(entries), code);
+    PROBE4(read_end, topic->id, count_entries(entries), entries_stream_bytes(entries), code);
     return topic_note_fault(topic, code, &own, error);
 }
 
@@ -224,7 +224,7 @@ enum walrus_code walrus_cursor_take(struct walrus_cursor *cursor, const struct w
         return entries_outcome(entries,
                                error_set(error, WALRUS_E_INVALID, 0, "'limits' and 'entries' must not be NULL"));
     unsigned at_hand = cursor->shared->topic->log->is_replica ? 0 : WALRUS_AT_HAND;
-    if (api_check_flags(flags, WALRUS_NONBLOCK | at_hand, error) != WALRUS_OK)
+    if (api_check_flags(flags, WALRUS_NONBLOCK | WALRUS_LINES | at_hand, error) != WALRUS_OK)
         return entries_outcome(entries, WALRUS_E_INVALID);
     struct walrus_error own;
     struct walrus_topic *topic = cursor->shared->topic;
@@ -239,7 +239,7 @@ enum walrus_code walrus_cursor_take(struct walrus_cursor *cursor, const struct w
     while (gets_past_expired(cursor, &expiring, &code, &own));
     if (expiring.moved > 0)
         atomic_fetch_add(&cursor->expired_letters, expiring.moved);
-    PROBE4(read_end, topic->id, entries->count, entries_stream_bytes(entries), code);
+    PROBE4(read_end, topic->id, count_entries(entries), entries_stream_bytes(entries), code);
     return topic_note_fault(topic, code, &own, error);
 }
 
@@ -387,7 +387,7 @@ enum walrus_code walrus_cursor_take_jobs(struct walrus_cursor *cursor, const str
                                error_set(error, WALRUS_E_INVALID, 0, "'limits' and 'entries' must not be NULL"));
     unsigned before_last = log_has_level(topic->log, 5) ? WALRUS_BEFORE_LAST : 0;
     unsigned at_hand = topic->log->is_replica ? 0 : WALRUS_AT_HAND;
-    enum walrus_code code = api_check_flags(flags, WALRUS_NONBLOCK | at_hand | before_last, error);
+    enum walrus_code code = api_check_flags(flags, WALRUS_NONBLOCK | WALRUS_LINES | at_hand | before_last, error);
     if (code == WALRUS_OK)
         code = resolve_settings(cursor, &settings, &stored, &terms.max_deliveries, error);
     if (code != WALRUS_OK)
@@ -420,7 +420,7 @@ enum walrus_code walrus_cursor_take_jobs(struct walrus_cursor *cursor, const str
     }
     *moved += expiring.moved;
     code = entries_outcome(entries, code);
-    PROBE4(read_end, topic->id, entries->count, entries_stream_bytes(entries), code);
+    PROBE4(read_end, topic->id, count_entries(entries), entries_stream_bytes(entries), code);
     return topic_note_fault(topic, code, &own, error);
 }
 

@@ -49,9 +49,9 @@ enum walrus_code walrus_seek_in_era(struct walrus_topic *topic, uint64_t sequenc
     return topic_note_fault(topic, topic_seek_clock(topic, &sequence, time_ns, position, &own), &own, error);
 }
 
-enum walrus_code walrus_read_entries(struct walrus_topic *topic, struct walrus_position *position,
-                                     const struct walrus_read_limits *limits, struct walrus_entries *entries,
-                                     struct walrus_error *error)
+static enum walrus_code read_with(typeof(topic_read_entries) *read, struct walrus_topic *topic,
+                                  struct walrus_position *position, const struct walrus_read_limits *limits,
+                                  struct walrus_entries *entries, struct walrus_error *error)
 {
     if (!position || !limits || !entries)
         return entries_outcome(
@@ -61,9 +61,23 @@ enum walrus_code walrus_read_entries(struct walrus_topic *topic, struct walrus_p
         bounded.max_entries = 1;
     struct walrus_error own;
     PROBE3(read_begin, topic->id, topic->name, PROBE_READ_POSITION);
-    enum walrus_code code = entries_outcome(entries, topic_read_entries(topic, position, &bounded, entries, &own));
-    PROBE4(read_end, topic->id, entries->count, entries_stream_bytes(entries), code);
+    enum walrus_code code = entries_outcome(entries, read(topic, position, &bounded, entries, &own));
+    PROBE4(read_end, topic->id, count_entries(entries), entries_stream_bytes(entries), code);
     return topic_note_fault(topic, code, &own, error);
+}
+
+enum walrus_code walrus_read_entries(struct walrus_topic *topic, struct walrus_position *position,
+                                     const struct walrus_read_limits *limits, struct walrus_entries *entries,
+                                     struct walrus_error *error)
+{
+    return read_with(topic_read_entries, topic, position, limits, entries, error);
+}
+
+enum walrus_code walrus_read_lines(struct walrus_topic *topic, struct walrus_position *position,
+                                   const struct walrus_read_limits *limits, struct walrus_entries *entries,
+                                   struct walrus_error *error)
+{
+    return read_with(topic_read_lines, topic, position, limits, entries, error);
 }
 
 enum walrus_code walrus_skip_damage(struct walrus_topic *topic, struct walrus_position *position,

@@ -6,16 +6,6 @@ bool line_run_holds(const struct record_header *run, const uint8_t *payload)
            count_delimiters(payload, run->payload_bytes, '\n') == run->more_entries;
 }
 
-/* The bytes of the first `count` lines, each with the newline after it. */
-static uint32_t bytes_of_lines(const uint8_t *text, size_t length, uint64_t count)
-{
-    struct splitter splitter = splitter_of(text, length, '\n');
-    const char *last = nullptr;
-    while (count-- > 0)
-        last = splitter_next(&splitter);
-    return last ? (uint32_t)(last + 1 - (const char *)text) : 0;
-}
-
 size_t line_run_first_bytes(struct walrus_slice lines)
 {
     const uint8_t *text = lines.data;
@@ -35,7 +25,7 @@ const uint8_t *line_run_clip(struct record_header *run, const uint8_t *payload, 
                              uint64_t end_index)
 {
     const uint32_t skipped = first_index > run->index ? (uint32_t)(first_index - run->index) : 0;
-    const uint32_t skipped_bytes = bytes_of_lines(payload, run->payload_bytes, skipped);
+    const uint32_t skipped_bytes = (uint32_t)bytes_of_lines(payload, run->payload_bytes, skipped);
     payload += skipped_bytes;
     run->index += skipped;
     run->more_entries = (uint16_t)(run->more_entries - skipped);
@@ -43,7 +33,7 @@ const uint8_t *line_run_clip(struct record_header *run, const uint8_t *payload, 
     run->payload_bytes -= skipped_bytes;
     if (end_index < record_end_index(run)) {
         run->more_entries = (uint16_t)(end_index - run->index - 1);
-        run->payload_bytes = bytes_of_lines(payload, run->payload_bytes, end_index - run->index) - 1;
+        run->payload_bytes = (uint32_t)bytes_of_lines(payload, run->payload_bytes, end_index - run->index) - 1;
     }
     return payload;
 }

@@ -117,6 +117,7 @@ struct consumer_rules {
     struct walrus_queue_settings settings;
     uint32_t batch_entries;   /* a take may get so many consecutive entries; 0 is 1 */
     size_t batch_bytes;       /* and so many bytes with their delimiters, unless the first has more; 0: 4 MiB */
+    bool joins_lines;         /* take with WALRUS_LINES */
     bool stores_deliveries;   /* store delivery counts even if `settings` has no timeout and no limit */
     bool follows_group;       /* a take uses the group's present settings; `settings` are only the last known ones */
     uint32_t forbidden_limit; /* if not 0, the delivery limit of a user who may not write the dead-letter topic */

@@ -15,6 +15,8 @@
 #include <errno.h>
 #include <inttypes.h>
 
+#include <walrus/walrus_lines.h>
+
 #include "service/base/clock.h"
 #include "service/base/outage.h"
 #include "service/core/backend.h"
@@ -102,11 +104,12 @@ static enum walrus_code take_locked(struct consumer *consumer, const struct cons
                                               .max_entries = is_batch ? rules->batch_entries : 1,
                                               .count_delimiters = is_batch && rules->batch_bytes > 0};
     const struct walrus_queue_settings *settings = &rules->settings;
+    const unsigned flags = rules->joins_lines ? WALRUS_LINES : 0;
     uint64_t moved = 0;
     if (!rules->stores_deliveries && settings->job_timeout_ms == 0 && settings->max_deliveries == 0 &&
         rules->forbidden_limit == 0)
-        return service_cursor_take(consumer->cursor, &limits, 0, 0, entries, error);
-    enum walrus_code code = service_cursor_take_jobs(consumer->cursor, &limits, consumer->take_flags,
+        return service_cursor_take(consumer->cursor, &limits, flags, 0, entries, error);
+    enum walrus_code code = service_cursor_take_jobs(consumer->cursor, &limits, consumer->take_flags | flags,
                                                      rules->follows_group ? NULL : settings, entries, &moved, error);
     tally->dead_letters += moved;
     if (settings->max_deliveries > 0 && error != NULL && may_concern_letters(code, error))
@@ -124,7 +127,7 @@ static uint64_t deadline_after(uint32_t timeout_ms)
 static void note_jobs(struct consumer *consumer, const struct walrus_entries *entries,
                       const struct walrus_queue_settings *settings)
 {
-    const struct sequence_run run = {entries->items[0].sequence, entries->count};
+    const struct sequence_run run = {entries->items[0].sequence, count_entries(entries)};
     const struct held_terms terms = {.deadline_ms = deadline_after(settings->job_timeout_ms),
                                      .max_deliveries = settings->max_deliveries};
     /* A consumer can take an entry again that it lost to the job timeout. */
@@ -411,16 +414,16 @@ static enum walrus_code read_by_taking_locked(struct consumer *consumer, struct 
     if (limits.max_entries == 0 || limits.max_entries > most)
         limits.max_entries = most;
     assert(consumer->unsettled.count == 0);
-    if (!sequence_runs_reserve(&consumer->unsettled, limits.max_entries))
+    if (!sequence_runs_reserve(&consumer->unsettled, 1))
         return service_fail_memory(error, "consume");
     /* Taken entries can be given back, so WALRUS_KEEP is needless. */
     enum walrus_code code =
         service_cursor_take(consumer->cursor, &limits, flags & ~(unsigned)WALRUS_KEEP, 0, entries, error);
-    for (size_t i = 0; code == WALRUS_OK && i < entries->count; i++) {
-        const struct sequence_run run = {entries->items[i].sequence, 1};
+    if (code == WALRUS_OK && entries->count > 0) {
+        const struct sequence_run run = {entries->items[0].sequence, count_entries(entries)};
         sequence_runs_add(&consumer->unsettled, run);
         terms_table_set(&consumer->terms, run, (struct held_terms){0});
-        note_taken(consumer, run.first + 1);
+        note_taken(consumer, run.first + run.count);
     }
     return code;
 }
@@ -464,9 +467,9 @@ static void note_submitted_take(struct consumer *consumer, const struct mutation
         terms = terms_of(consumer, group.job_timeout_ms, group.max_deliveries);
         dead_letter = group.dead_letter;
     }
-    for (size_t i = 0; i < entries->count; i++)
-        consumer_note_terms(consumer, (struct sequence_run){entries->items[i].sequence, 1}, terms, dead_letter);
-    note_taken(consumer, entries->items[entries->count - 1].sequence + 1);
+    const struct sequence_run run = {entries->items[0].sequence, count_entries(entries)};
+    consumer_note_terms(consumer, run, terms, dead_letter);
+    note_taken(consumer, run.first + run.count);
     terms_table_prune(&consumer->terms, consumer->cursor);
 }
 

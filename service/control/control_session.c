@@ -14,6 +14,8 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include <walrus/walrus_lines.h>
+
 #include "service/base/clock.h"
 
 #define FIRST_BODY_BYTES ((size_t)16 << 10)
@@ -90,7 +92,7 @@ static void shrink(struct control_session *session)
 {
     const bool was_large = session->body_reserved > 0;
     (void)reserve(session, 0);
-    if (session->entries.count > WALRUS_BATCH_ENTRIES_MAX)
+    if (count_entries(&session->entries) > WALRUS_BATCH_ENTRIES_MAX)
         session->keeps_until_ms = monotonic_ms() + KEEP_MS;
     session->entries.count = 0;
     if (session->keeps_until_ms != 0 && monotonic_ms() < session->keeps_until_ms &&

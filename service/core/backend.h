@@ -131,6 +131,7 @@ struct service {
     const struct service_backend *backend;
     void *own;              /* the back end's */
     struct walrus_log *log; /* NULL where the log is in another process */
+    bool joins_lines;       /* its reads and takes understand WALRUS_LINES; other services get them without it */
     int directory_fd;       /* on the log's file system, owned; -1 until local_set_directory() */
     /* Names the holders that are opened from now on. A back end may change it after its session was ended. */
     _Atomic uint64_t session;

@@ -78,3 +78,11 @@ enum walrus_code service_batch_append(struct service_batch *batch, struct walrus
     free(entries);
     return code;
 }
+
+enum walrus_code service_read_lines(struct service_topic *topic, struct walrus_position *position,
+                                    const struct walrus_read_limits *limits, struct walrus_entries *entries,
+                                    struct walrus_error *error)
+{
+    struct query read = {QUERY_LINES, .topic = topic, .position = position, .limits = limits, .entries = entries};
+    return service_query(topic->service, &read, READ_FRESH, error);
+}

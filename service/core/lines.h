@@ -1,4 +1,4 @@
-/* lines.h - appends many lines as text, so that no layer above the engine handles each of them. */
+/* lines.h - appends and reads many lines as text, so that no layer above the engine handles each of them. */
 #ifndef WALRUS_SERVICE_LINES_H
 #define WALRUS_SERVICE_LINES_H
 
@@ -20,6 +20,11 @@ constexpr size_t LINES_BYTES_MIN = 1024;
 
 /* Starts and completes the batch. Its flags may have WALRUS_LINES, which then works as in the call above. */
 [[nodiscard]] enum walrus_code service_batch_append(struct service_batch *batch, struct walrus_error *error);
+
+/* As walrus_read_lines(). Over the network and on a cluster, nothing is joined. */
+enum walrus_code service_read_lines(struct service_topic *topic, struct walrus_position *position,
+                                    const struct walrus_read_limits *limits, struct walrus_entries *entries,
+                                    struct walrus_error *error);
 
 /* The number of entries of a MUTATION_APPEND. Any other kind gives its count. */
 uint64_t mutation_entry_count(const struct mutation *mutation);

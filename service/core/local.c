@@ -14,6 +14,7 @@
 #include <walrus/walrus_broker.h>
 #include <walrus/walrus_era.h>
 #include <walrus/walrus_group_topics.h>
+#include <walrus/walrus_lines.h>
 #include <walrus/walrus_metadata.h>
 #include <walrus/walrus_nonblock.h>
 
@@ -674,6 +675,8 @@ static enum walrus_code local_query(struct service *service, struct query *query
     switch (query->kind) {
     case QUERY_ENTRIES:
         return walrus_read_entries(topic, query->position, query->limits, query->entries, error);
+    case QUERY_LINES:
+        return walrus_read_lines(topic, query->position, query->limits, query->entries, error);
     case QUERY_STREAM:
         return (query->at_hand ? walrus_read_stream_cached : walrus_read_stream)(
             topic, query->position, query->start, query->bytes, query->count, query->got, error);

@@ -200,6 +200,8 @@ static const struct operation_type operations[OPERATIONS_END] = {
                          READ_RULES(READ, HANDLE)},
     READ(ENTRIES) = {"read entries", RIGHT_READ, FIELD_TOPIC | FIELD_POSITION | FIELD_LIMITS,
                      RESULT_POSITION | RESULT_ENTRIES, READ_RULES(READ, HANDLE)},
+    READ(LINES) = {"read entries", RIGHT_READ, FIELD_TOPIC | FIELD_POSITION | FIELD_LIMITS,
+                   RESULT_POSITION | RESULT_ENTRIES, READ_RULES(READ, HANDLE)},
     READ(STREAM) = {"read", RIGHT_READ, FIELD_TOPIC | FIELD_START | FIELD_COUNT, RESULT_BYTES,
                     READ_RULES(READ, HANDLE)},
     READ(SKIP_DAMAGE) = {"skip damaged entries", RIGHT_READ, FIELD_TOPIC | FIELD_POSITION,

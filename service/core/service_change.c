@@ -13,6 +13,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include <walrus/walrus_lines.h>
+
 #include "service/base/clock.h"
 #include "service/base/invariant.h"
 #include "service/base/wait_scope.h"
@@ -43,8 +45,10 @@ static bool begin(struct service *service, struct awaited *awaited, const struct
     own->complete = post_completed;
     own->result.error = &awaited->error;
     sem_init(&awaited->completed, 0, 0);
-    if (own->result.entries != NULL)
+    if (own->result.entries != NULL) {
         own->result.entries->count = 0;
+        own->flags &= service->joins_lines ? ~0U : ~WALRUS_LINES;
+    }
     own->result.code = mutation_check(own, &awaited->error);
     if (own->result.code != WALRUS_OK)
         return false;

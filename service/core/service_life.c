@@ -39,6 +39,7 @@ enum walrus_code service_create(const struct service_backend *backend, void *own
     made->backend = backend;
     made->own = own;
     made->log = log;
+    made->joins_lines = backend->applies_inline;
     made->directory_fd = -1;
     atomic_init(&made->session, session);
     pthread_mutex_init(&made->listen_mutex, NULL);

@@ -45,6 +45,8 @@ static enum barrier_reason barrier_for(const struct query *query, enum read_mode
 enum walrus_code service_query(struct service *service, struct query *query, enum read_mode mode,
                                struct walrus_error *error)
 {
+    if (query->kind == QUERY_LINES && !service->joins_lines)
+        query->kind = QUERY_ENTRIES;
     if (!service_lookups_wait(service))
         return service->backend->reads->query(service, query, error);
     query->may_block = mode != READ_NO_WAIT;

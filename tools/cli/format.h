@@ -24,6 +24,12 @@ struct entry_printer {
     bool cleans_lines; /* see printed_payload() */
 };
 
+/* Whether it prints each payload and a newline, so that it can also print lines that a read has joined. */
+static inline bool printer_is_plain(const struct entry_printer *printer)
+{
+    return printer->framing == WALRUS_FRAMING_LINE && printer->format == nullptr && !printer->json && !printer->cleans_lines;
+}
+
 /* True when `format` has only known tokens and escapes; else `*bad` points at the first that is not. */
 bool format_check(const char *format, const char **bad);
 

@@ -58,19 +58,19 @@ static bool acknowledge_with_neighbors(struct consume *consume, const struct wor
 {
     const struct consumer *consumer = slot->origin.consumer;
     const struct worker_slot *other;
-    struct walrus_run run = job_run_of(&slot->entries);
+    struct walrus_run run = run_of_entries(&slot->entries);
     struct walrus_error error;
     bool is_lost = false;
 
     if (consume->worker.busy_count == 1 || slot->is_call)
         return false;
     while (run.first > 0 && (other = find_success(&consume->worker, consumer, run.first - 1)) != NULL)
-        run.first = job_run_of(&other->entries).first;
+        run.first = run_of_entries(&other->entries).first;
     consume->output.result_count = 0;
     for (run.end = run.first; (other = find_success(&consume->worker, consumer, run.end)) != NULL;) {
         if (output_topic_add(&consume->output, &other->runner.job.output.bytes) != OUTPUT_ADDED)
             return false;
-        run.end = job_run_of(&other->entries).end;
+        run.end = run_of_entries(&other->entries).end;
     }
     if (run.end - run.first == slot->entries.count)
         return false;
@@ -81,7 +81,7 @@ static bool acknowledge_with_neighbors(struct consume *consume, const struct wor
     while (run.first < run.end) {
         struct worker_slot *done = find_success(&consume->worker, consumer, run.first);
 
-        run.first = job_run_of(&done->entries).end;
+        run.first = run_of_entries(&done->entries).end;
         done->cut_off = is_lost;
         count_job(consume, done);
     }

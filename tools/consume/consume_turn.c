@@ -90,22 +90,18 @@ static enum walrus_code take_batch(struct consume *consume, struct walrus_read_l
 }
 
 /* Acknowledges the first `count` entries of the batch. The close gives back the others. */
-static enum walrus_code acknowledge_batch(struct consume *consume, size_t count, struct walrus_error *error)
+static enum walrus_code acknowledge_batch(struct consume *consume, uint64_t count, struct walrus_error *error)
 {
-    const struct walrus_entry *items = consume->entries.items;
+    struct mutation done = {.kind = MUTATION_ACKNOWLEDGE, .sequence = consume->entries.items[0].sequence, .count = count};
     enum walrus_code code = WALRUS_OK;
 
-    for (size_t first = 0, end = 1; code == WALRUS_OK && first < count; first = end++) {
-        while (end < count && items[end].sequence == items[end - 1].sequence + 1)
-            end++;
-        struct mutation done = {.kind = MUTATION_ACKNOWLEDGE, .sequence = items[first].sequence, .count = end - first};
-        do
-            code = consumer_submit(consume->lane->consumer, &done, error);
-        while (consume_repeats(consume, code, error));
-        /* An earlier attempt was applied, or the cursor was moved. */
-        code = code == WALRUS_E_RANGE ? WALRUS_OK : code;
-    }
-    return code;
+    if (count == 0)
+        return WALRUS_OK;
+    do
+        code = consumer_submit(consume->lane->consumer, &done, error);
+    while (consume_repeats(consume, code, error));
+    /* An earlier attempt was applied, or the cursor was moved. */
+    return code == WALRUS_E_RANGE ? WALRUS_OK : code;
 }
 
 /* ---- consuming ---- */
@@ -180,15 +176,19 @@ enum walrus_code consume_read(struct consume *consume, struct walrus_error *erro
         limits.max_entries = (size_t)share;
     if (consume->peek)
         return peek(consume, &limits, error);
-    if (consume->takes)
+    const bool may_join = printer_is_plain(&consume->lane->printer);
+    if (consume->takes) {
+        consume->topic->source.joins_lines = may_join && consume->pipe != nullptr;
         return job_source_take(&consume->topic->source, entries_of_next_job(consume), &consume->entries, error);
+    }
     if (consume->acknowledges)
         return take_batch(consume, limits, error);
     /* Each read waits for a sync, so short entries must fill it too. Its bytes are what a kill can lose. */
     limits.max_entries = (size_t)MIN(share, REQUEST_SHORT_ENTRIES_MAX);
     limits.count_delimiters = true;
     bool was_connected = !service_is_cut_off(consume->look.log);
-    enum walrus_code code = consumer_read(consume->lane->consumer, &limits, WALRUS_KEEP, &consume->entries, error);
+    const unsigned flags = WALRUS_KEEP | (may_join ? WALRUS_LINES : 0);
+    enum walrus_code code = consumer_read(consume->lane->consumer, &limits, flags, &consume->entries, error);
     if (code != WALRUS_OK && was_connected && service_is_cut_off(consume->look.log) &&
         !service_lost_request(consume->look.log, error) && consume->consistency.mode != WALRUS_AT_LEAST_ONCE) {
         consume->has_lost_read = true;
@@ -215,13 +215,13 @@ enum walrus_code consume_skip_damage(struct consume *consume, struct walrus_erro
     return code;
 }
 
-/* Entries from items[from] on. Other workers of the group keep what they have. */
-static enum walrus_code give_back(struct consume *consume, size_t from, struct walrus_error *error)
+/* All of the batch but its first `kept` entries. Other workers of the group keep what they have. */
+static enum walrus_code give_back(struct consume *consume, uint64_t kept, struct walrus_error *error)
 {
-    const struct walrus_entries *entries = &consume->entries;
-    uint64_t first = entries->items[from].sequence, last = entries->items[entries->count - 1].sequence;
-    struct mutation back = {.kind = MUTATION_GIVE_BACK, .sequence = first, .count = last + 1 - first};
-    enum walrus_code code = consumer_submit(consume->lane->consumer, &back, error);
+    const struct walrus_run run = run_of_entries(&consume->entries);
+    const uint64_t first = run.first + kept;
+    struct mutation back = {.kind = MUTATION_GIVE_BACK, .sequence = first, .count = run.end - first};
+    enum walrus_code code = back.count > 0 ? consumer_submit(consume->lane->consumer, &back, error) : WALRUS_OK;
 
     if (code != WALRUS_E_RANGE)
         return code;
@@ -234,50 +234,64 @@ static enum walrus_code give_back(struct consume *consume, size_t from, struct w
 
 enum walrus_code consume_put_back(struct consume *consume, struct walrus_error *error)
 {
-    const struct walrus_entry *items = consume->entries.items;
-    enum walrus_code code = WALRUS_OK;
+    const struct walrus_run run = run_of_entries(&consume->entries);
+    struct mutation back = {.kind = MUTATION_RELEASE, .sequence = run.first, .count = run.end - run.first};
 
     if (consume->takes)
-        return consumer_settle_run(consume->lane->consumer, job_run_of(&consume->entries), CONSUMER_RELEASE, NULL,
-                                   &(struct consumer_tally){0}, error);
-    if (!consume->acknowledges)
-        return give_back(consume, 0, error);
-    for (size_t first = 0, end = 1; code == WALRUS_OK && first < consume->entries.count; first = end++) {
-        while (end < consume->entries.count && items[end].sequence == items[end - 1].sequence + 1)
-            end++;
-        struct mutation back = {.kind = MUTATION_RELEASE, .sequence = items[first].sequence, .count = end - first};
-        code = consumer_submit(consume->lane->consumer, &back, error);
+        return consumer_settle_run(consume->lane->consumer, run, CONSUMER_RELEASE, NULL, &(struct consumer_tally){0},
+                                   error);
+    return consume->acknowledges ? consumer_submit(consume->lane->consumer, &back, error) : give_back(consume, 0, error);
+}
+
+/* How many entries of a batch have left the process. */
+struct delivered {
+    uint64_t complete;
+    uint64_t begun;         /* one more, if a write has ended inside an entry */
+    uint64_t next_sequence; /* of the first that is not complete */
+};
+
+/* After a write has failed. The batch began at `start` of the output, and `ends` has the end of each item. */
+static struct delivered count_delivered(const struct consume *consume, uint64_t start, const uint64_t *ends)
+{
+    const struct walrus_entries *entries = &consume->entries;
+    size_t index = 0;
+
+    while (index + 1 < entries->count && ends[index] <= std_out.written)
+        start = ends[index++];
+    const struct walrus_entry *item = &entries->items[index];
+    const size_t written = std_out.written - MIN(start, std_out.written);
+    const bool is_joined = !consume->peek && index + 1 < entries->count && item[1].sequence > item->sequence + 1;
+    uint64_t lines = ends[index] <= std_out.written;
+    bool is_cut = lines == 0 && written > 0;
+
+    if (is_joined && is_cut) {
+        lines = count_delimiters(item->data, written, '\n');
+        is_cut = ((const char *)item->data)[written - 1] != '\n';
     }
-    return code;
+    const uint64_t complete = (consume->peek ? index : item->sequence - entries->items[0].sequence) + lines;
+    return (struct delivered){complete, complete + is_cut, item->sequence + lines};
 }
 
 enum walrus_code consume_deliver(struct consume *consume, struct walrus_error *error)
 {
     const struct walrus_entries *entries = &consume->entries;
-    static uint64_t ends[REQUEST_SHORT_ENTRIES_MAX]; /* std_out.queued after each entry */
-    uint64_t start = std_out.queued;
-    size_t complete = 0;
-    size_t begun = 0;
+    static uint64_t ends[REQUEST_SHORT_ENTRIES_MAX]; /* std_out.queued after each item */
+    const uint64_t start = std_out.queued;
+    /* Only a peek passes over entries. */
+    const uint64_t count = consume->peek ? entries->count : count_entries(entries);
 
     print_entries(&std_out, &consume->lane->printer, entries->items, entries->count, ends);
-    if (out_flush(&std_out))
-        complete = begun = entries->count;
-    while (complete < entries->count && ends[complete] <= std_out.written)
-        complete++;
-    while (begun < entries->count && (begun == 0 ? start : ends[begun - 1]) < std_out.written)
-        begun++;
-    if (std_out.error == EINTR && begun > complete)
+    const struct delivered out =
+        out_flush(&std_out) ? (struct delivered){count, count} : count_delivered(consume, start, ends);
+    if (std_out.error == EINTR && out.begun > out.complete)
         cli_note(consume->cli, "entry %" PRIu64 " was written only in part: the reader did not take the rest",
-                 entries->items[complete].sequence);
-    consume->taken += complete;
-    consume->printing.count -= consume->printing.count == UINT64_MAX ? 0 : complete;
-    if (consume->acknowledges && !consume->peek)
-        return acknowledge_batch(consume, consume->consistency.mode == WALRUS_AT_LEAST_ONCE ? complete : begun, error);
-    if (consume->peek || complete == entries->count)
+                 out.next_sequence);
+    consume->taken += out.complete;
+    consume_count_entries(consume, out.complete);
+    if (consume->peek)
         return WALRUS_OK;
-    if (consume->consistency.mode == WALRUS_AT_LEAST_ONCE)
-        return give_back(consume, complete, error);
-    return begun == entries->count ? WALRUS_OK : give_back(consume, begun, error);
+    const uint64_t finished = consume->consistency.mode == WALRUS_AT_LEAST_ONCE ? out.complete : out.begun;
+    return consume->acknowledges ? acknowledge_batch(consume, finished, error) : give_back(consume, finished, error);
 }
 
 /* Handles the answers after which the entry is still held, and returns true for them. */
@@ -342,7 +356,7 @@ enum walrus_code consume_ask(struct consume *consume, struct walrus_error *error
 
     consume->taken++;
     consume_count_outcome(consume, outcome, 1);
-    return consume_settle(consume, &consume->topic->source, job_run_of(&consume->entries), outcome, why, error);
+    return consume_settle(consume, &consume->topic->source, run_of_entries(&consume->entries), outcome, why, error);
 }
 
 void consume_count_entries(struct consume *consume, uint64_t count)

@@ -142,6 +142,8 @@ static int run_stage(struct consume *consume)
 
     stage.command = pipe_hash_command(command);
     stage.proof = line_proof_of(command->words, command->word_count);
+    consume->worker.reuses_input = stage.proof.is_proved && consume->worker.job_count == 1;
+    pipe_keep_memory();
     if (stage.proof.jq_filter > 0) {
         command->jq_filter = stage.proof.jq_filter;
         command->jq_end = stage.proof.program_end;

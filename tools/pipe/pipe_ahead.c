@@ -6,6 +6,7 @@
 #include <walrus/walrus_metadata.h>
 
 #include "service/base/outage.h"
+#include "service/core/lines.h"
 #include "service/core/request.h"
 #include "service/core/result_list.h"
 #include "tools/pipe/pipe_size.h"
@@ -59,21 +60,22 @@ static bool read_entries(struct piece *piece, struct walrus_entries *read, const
                          size_t most_entries, size_t most_bytes)
 {
     const struct buffer *text = &piece->lines->text;
+    auto read_next = printer_is_plain(origin->printer) ? service_read_lines : service_read_entries;
     struct walrus_position position;
 
     if (service_seek_sequence(origin->topic, piece->run.first, &position, NULL) != WALRUS_OK)
         return false;
     while (piece_count(piece) < most_entries && text->length < most_bytes) {
         const struct walrus_read_limits limits = {.max_bytes = most_bytes - text->length,
-                                                  .max_entries =
-                                                      MIN(most_entries - piece_count(piece), WALRUS_BATCH_ENTRIES_MAX)};
+                                                  .max_entries = most_entries - piece_count(piece)};
 
-        if (service_read_entries(origin->topic, &position, &limits, read, NULL) != WALRUS_OK)
+        if (read_next(origin->topic, &position, &limits, read, nullptr) != WALRUS_OK)
             break;
-        const size_t plain_count = count_plain(read);
-        if (!piece_add_entries(piece, origin->printer, read->items, plain_count))
+        const size_t read_count = read->count;
+        read->count = count_plain(read);
+        if (!piece_add_entries(piece, origin->printer, read))
             return false;
-        if (plain_count == 0 || plain_count < read->count)
+        if (read->count == 0 || read->count < read_count)
             break;
     }
     return piece_count(piece) > 0;

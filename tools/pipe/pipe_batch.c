@@ -355,7 +355,11 @@ static enum walrus_code take_step(struct batch *batch, struct walrus_error *erro
 
     start_pieces(batch);
     worker_select(&batch->origin);
+    (void)find_next(batch, &wants_more);
     if (can_settle(batch)) {
+        /* First, because the running command may end during the sync, and would then have no successor. */
+        if (wants_more && batch->worker->busy_count > 0)
+            (void)pipe_ahead_claim(batch->stage, &batch->ahead, &batch->origin, batch->pieces);
         enum walrus_code code =
             batch->pieces->state == PIECE_SUCCEEDED ? store_first(batch, error) : settle_failure(batch, error);
 
@@ -363,7 +367,6 @@ static enum walrus_code take_step(struct batch *batch, struct walrus_error *erro
             await_runs(batch, 0);
         return code;
     }
-    (void)find_next(batch, &wants_more);
     if (batch->worker->busy_count == 0) {
         bool has_claimed = false;
         enum walrus_code code = WALRUS_OK;
@@ -412,7 +415,7 @@ enum walrus_code pipe_batch_run(struct pipe_stage *stage, const struct job_origi
 
     if ((batch.pieces = piece_create(taken->items[0].sequence)) == nullptr)
         return service_fail_memory(error, "run the command");
-    batch.lacks_memory = !piece_add_entries(batch.pieces, origin->printer, taken->items, taken->count);
+    batch.lacks_memory = !piece_add_entries(batch.pieces, origin->printer, taken);
     pipe_size_share(stage, batch.pieces->lines);
     pipe_kept_apply(stage, batch.pieces);
     while (code == WALRUS_OK && batch.pieces != nullptr && !batch.is_over && !batch.lacks_memory)

@@ -1,5 +1,6 @@
 #include "tools/pipe/pipe_hooks.h"
 
+#include <malloc.h>
 #include <sys/param.h>
 
 #include "service/base/clock.h"
@@ -11,6 +12,22 @@
 #include "tools/pipe/pipe_tick.h"
 #include "tools/pipe/pipe_topics.h"
 #include "tools/pipe/pipe_size.h"
+
+/* ---- memory ---- */
+
+void pipe_keep_memory()
+{
+    constexpr int kept_bytes = 32 << 20;
+
+    (void)mallopt(M_MMAP_THRESHOLD, kept_bytes);
+    (void)mallopt(M_TRIM_THRESHOLD, 2 * kept_bytes);
+}
+
+static enum walrus_code idle(struct consume *consume, struct walrus_error *error)
+{
+    (void)malloc_trim(REQUEST_READ_BYTES_MAX);
+    return pipe_tick_when_due(consume, error);
+}
 
 /* ---- before a take ---- */
 
@@ -98,7 +115,7 @@ const struct consume_hooks pipe_hooks = {
     .begin = pipe_begin,
     .open_lanes = pipe_open_lanes,
     .rests = rests,
-    .idle = pipe_tick_when_due,
+    .idle = idle,
     .batch_entries = batch_entries,
     .run = run,
 };

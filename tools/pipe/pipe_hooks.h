@@ -4,6 +4,9 @@
 
 #include "tools/consume/consume_turn.h"
 
+/* Lets each batch reuse the memory of the one before, because new pages cost more than a fast filter. Call it once. */
+void pipe_keep_memory();
+
 extern const struct consume_hooks pipe_hooks;
 
 #endif

@@ -42,22 +42,45 @@ struct piece *piece_create(uint64_t first)
     return piece;
 }
 
-bool piece_add_entries(struct piece *piece, const struct entry_printer *printer, const struct walrus_entry *entries,
-                       size_t count)
+bool piece_add_entries(struct piece *piece, const struct entry_printer *printer, const struct walrus_entries *entries)
 {
     struct pipe_lines *lines = piece->lines;
 
-    INVARIANT(count == 0 || entries[0].sequence == piece->run.end);
-    if (!ARRAY_RESERVE(&lines->ends, &lines->ends_capacity, piece_count(piece) + count))
+    INVARIANT(entries->count == 0 || entries->items[0].sequence == piece->run.end);
+    INVARIANT(count_entries(entries) == entries->count || printer_is_plain(printer));
+    if (!ARRAY_RESERVE(&lines->items, &lines->item_capacity, lines->item_count + entries->count))
         return false;
-    worker_print(&lines->text, printer, entries, count, lines->ends + piece_count(piece));
-    piece->run.end = lines->run.end += count;
+    if (entries->count > 0) {
+        const struct walrus_entry *last = &entries->items[entries->count - 1];
+
+        (void)buffer_reserve(&lines->text, last->offset + last->length + 1 - entries->items[0].offset);
+    }
+    for (const struct walrus_entry *item = entries->items; item < entries->items + entries->count; item++) {
+        lines->items[lines->item_count++] = (struct pipe_item){item->sequence, lines->text.length};
+        worker_print(&lines->text, printer, item, 1);
+    }
+    piece->run.end = lines->run.end += count_entries(entries);
     return !lines->text.failed;
 }
 
 static size_t offset_of(const struct pipe_lines *lines, uint64_t sequence)
 {
-    return sequence > lines->run.first ? lines->ends[sequence - lines->run.first - 1] : 0;
+    size_t low = 0;
+
+    if (sequence == lines->run.end)
+        return lines->text.length;
+    for (size_t high = lines->item_count; high - low > 1;) {
+        const size_t middle = low + (high - low) / 2;
+
+        if (lines->items[middle].first <= sequence)
+            low = middle;
+        else
+            high = middle;
+    }
+    const struct pipe_item item = lines->items[low];
+    if (sequence == item.first)
+        return item.start;
+    return item.start + bytes_of_lines(lines->text.chars + item.start, lines->text.length - item.start, sequence - item.first);
 }
 
 struct walrus_slice piece_text(const struct piece *piece)
@@ -89,7 +112,7 @@ struct piece *piece_free(struct piece *piece)
     INVARIANT(piece->state != PIECE_RUNNING && (next == nullptr || next->run.first == piece->run.end));
     if (piece->run.end == piece->lines->run.end) {
         buffer_free(&piece->lines->text);
-        free(piece->lines->ends);
+        free(piece->lines->items);
         free(piece->lines);
     }
     buffer_free(&piece->output);

@@ -9,12 +9,19 @@
 
 #include "tools/worker/worker.h"
 
+/* An item of a read, which may have several lines. */
+struct pipe_item {
+    uint64_t first; /* sequence */
+    size_t start;   /* in the text */
+};
+
 /* The entries of one take or claim, as the command gets them. */
 struct pipe_lines {
     struct walrus_run run;
     struct buffer text;
-    size_t *ends; /* of each entry in `text` */
-    size_t ends_capacity;
+    struct pipe_item *items;
+    size_t item_count;
+    size_t item_capacity;
     uint64_t share; /* a piece has at most so many, so that each slot gets some */
 };
 
@@ -54,7 +61,7 @@ struct piece *piece_create(uint64_t first);
 
 /* Adds the next entries to such a piece. This is the only way by which input reaches a command. */
 [[nodiscard]] bool piece_add_entries(struct piece *piece, const struct entry_printer *printer,
-                                     const struct walrus_entry *entries, size_t count);
+                                     const struct walrus_entries *entries);
 
 struct walrus_slice piece_text(const struct piece *piece);
 

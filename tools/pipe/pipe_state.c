@@ -53,7 +53,7 @@ static enum walrus_code count_held(const struct pipe_stage *stage, uint64_t *hel
 
 enum walrus_code pipe_state_begin(struct pipe_stage *stage, bool *is_alone, struct walrus_error *error)
 {
-    const uint64_t count = stage->consume.entries.count;
+    const uint64_t count = count_entries(&stage->consume.entries);
     uint64_t held = 0;
     enum walrus_code code = pipe_find_home(stage, &stage->state, stage->consume.lane->topic, error);
 

@@ -48,16 +48,20 @@ static void resize_pipe(int fd, size_t bytes)
     (void)fcntl(fd, F_SETPIPE_SZ, (int)(bytes < PIPE_MOST_BYTES ? bytes : PIPE_MOST_BYTES));
 }
 
-static int open_file(struct job_input *input, const struct buffer *bytes)
+int job_input_open_file(struct job_input *input, const struct buffer *bytes, int *kept_fd)
 {
+    const bool is_reused = kept_fd != nullptr && *kept_fd >= 0;
     struct rlimit limit;
 
+    *input = (struct job_input){.fd = -1, .anchor = -1};
     /* The write would raise SIGXFSZ. */
     if (getrlimit(RLIMIT_FSIZE, &limit) == 0 && bytes->length > limit.rlim_cur)
         return EFBIG;
-    input->fd = memfd_create("walrus-entry", MFD_CLOEXEC);
-    if (input->fd < 0)
+    input->fd = is_reused ? fcntl(*kept_fd, F_DUPFD_CLOEXEC, 0) : memfd_create("walrus-entry", MFD_CLOEXEC);
+    if (input->fd < 0 || (is_reused && (lseek(input->fd, 0, SEEK_SET) != 0 || ftruncate(input->fd, (off_t)bytes->length) != 0)))
         return errno;
+    if (kept_fd != nullptr && !is_reused)
+        *kept_fd = fcntl(input->fd, F_DUPFD_CLOEXEC, 0);
     int failure = write_until(input->fd, &(struct feed){.bytes = bytes}, bytes->length);
     if (failure != 0)
         return failure;
@@ -147,7 +151,9 @@ int job_input_open(struct job_input *input, enum job_input_kind kind, const stru
         input->fd = open("/dev/null", O_RDONLY | O_CLOEXEC);
         return input->fd >= 0 ? 0 : errno;
     }
-    return kind == JOB_INPUT_FILE ? open_file(input, bytes) : open_pipe(input, &(struct feed){bytes, first_bytes, 0});
+    if (kind == JOB_INPUT_FILE)
+        return job_input_open_file(input, bytes, nullptr);
+    return open_pipe(input, &(struct feed){bytes, first_bytes, 0});
 }
 
 bool job_input_complete(struct job_input *input)

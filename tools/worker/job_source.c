@@ -86,8 +86,10 @@ enum walrus_code job_source_take(struct job_source *source, uint32_t most, struc
         code = read_rules(source, error);
     if (code != WALRUS_OK)
         return code;
-    struct consumer_rules rules = {
-        .settings = source->rules, .batch_entries = most, .stores_deliveries = source->runs_jobs};
+    struct consumer_rules rules = {.settings = source->rules,
+                                   .batch_entries = most,
+                                   .joins_lines = source->joins_lines,
+                                   .stores_deliveries = source->runs_jobs};
     /* If the worker dies with a batch, each entry must get a delivery of its own. A failure still counts at once. */
     if (source->takes_batches && rules.settings.max_deliveries == 1)
         rules.settings.max_deliveries = 2;

@@ -8,6 +8,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include <walrus/walrus_lines.h>
+
 #include "service/consumer/consumer.h"
 #include "tools/cli/cli.h"
 #include "tools/worker/delivery_time.h"
@@ -21,6 +23,7 @@ struct job_source {
     bool runs_jobs;               /* the caller enforces the job timeout itself */
     struct delivery_plan plan;    /* of such a caller; its timeout is ignored */
     bool takes_batches;
+    bool joins_lines; /* as in struct consumer_rules */
     bool has_fail_on;
     bool has_backoff; /* --backoff overrides the group's */
     uint32_t backoff_ms;
@@ -53,11 +56,6 @@ bool job_source_is_own(const struct job_source *source, const char *dead_letter)
 /* Takes up to `most` consecutive entries. Reports entries that it moves to the dead-letter topic on the way. */
 enum walrus_code job_source_take(struct job_source *source, uint32_t most, struct walrus_entries *entries,
                                  struct walrus_error *error);
-
-static inline struct walrus_run job_run_of(const struct walrus_entries *entries)
-{
-    return (struct walrus_run){entries->items[0].sequence, entries->items[0].sequence + entries->count};
-}
 
 /* What becomes of a single entry that has failed. CONSUMER_GIVE_BACK means that the worker must stop. */
 static inline enum consumer_outcome job_source_outcome_of_failure(const struct job_source *source)

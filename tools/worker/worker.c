@@ -37,10 +37,13 @@ int worker_open(struct worker *worker)
     if (worker->ended_fd < 0)
         return errno;
     worker->slots = calloc(worker->slot_count, sizeof(*worker->slots));
-    if (worker->slots != NULL)
-        return 0;
-    close(worker->ended_fd);
-    return ENOMEM;
+    if (worker->slots == NULL) {
+        close(worker->ended_fd);
+        return ENOMEM;
+    }
+    for (unsigned i = 0; i < worker->slot_count; i++)
+        worker->slots[i].input_fd = -1;
+    return 0;
 }
 
 bool worker_close(struct worker *worker)
@@ -57,6 +60,8 @@ bool worker_close(struct worker *worker)
         buffer_free(&slot->argument);
         buffer_free(&slot->answers);
         free(slot->arguments);
+        if (slot->input_fd >= 0)
+            close(slot->input_fd);
         walrus_entries_free(&slot->entries);
     }
     free(worker->slots);
@@ -126,39 +131,24 @@ void worker_free_slot(struct worker *worker, struct worker_slot *slot)
 
 /* ---- starting ---- */
 
-/* The usual case, in which a call for each entry would cost more than the copy. */
-static void print_lines(struct buffer *bytes, const struct walrus_entry *entries, size_t count, size_t *ends)
-{
-    size_t size = count;
-
-    for (size_t i = 0; i < count; i++)
-        size += entries[i].length;
-    char *at = buffer_extend(bytes, size);
-    for (size_t i = 0; at != NULL && i < count; i++) {
-        at = mempcpy(at, entries[i].data, entries[i].length);
-        *at++ = '\n';
-        if (ends != nullptr)
-            ends[i] = (size_t)(at - bytes->chars);
-    }
-}
-
 void worker_print(struct buffer *bytes, const struct entry_printer *printer, const struct walrus_entry *entries,
-                  size_t count, size_t *ends)
+                  size_t count)
 {
     static struct out printed;
 
-    if (count > 0 && printer->framing == WALRUS_FRAMING_LINE && printer->format == NULL && !printer->json &&
-        !printer->cleans_lines) {
-        print_lines(bytes, entries, count, ends);
+    if (printer_is_plain(printer)) {
+        for (size_t i = 0; i < count; i++) {
+            char *at = buffer_extend(bytes, entries[i].length + 1);
+
+            if (at != nullptr)
+                *(char *)mempcpy(at, entries[i].data, entries[i].length) = '\n';
+        }
         return;
     }
     out_init(&printed, -1);
     printed.memory = bytes;
-    for (size_t i = 0; i < count; i++) {
+    for (size_t i = 0; i < count; i++)
         bytes->failed |= !print_entry(&printed, printer, &entries[i]);
-        if (ends != nullptr)
-            ends[i] = bytes->length;
-    }
     printed.memory = NULL;
 }
 
@@ -196,7 +186,7 @@ static const char *fill_argument(struct worker_slot *slot, size_t most_bytes)
 
         buffer_append(text, payload.data, MIN(payload.length, ARGUMENT_BYTES_MAX + 1));
     } else {
-        worker_print(text, &printer, entry, 1, nullptr);
+        worker_print(text, &printer, entry, 1);
         text->length -= text->length > 0 && text->chars[text->length - 1] == '\n';
     }
     const size_t text_bytes = text->length;
@@ -223,12 +213,13 @@ static int open_input(const struct worker *worker, struct worker_slot *slot)
     if (slot->origin.text.data != nullptr) {
         const struct buffer text = {.chars = (char *)slot->origin.text.data, .length = slot->origin.text.length};
 
-        return job_input_open(input, JOB_INPUT_FILE, &text, 0); /* a pipe would need a feeder for a large piece */
+        /* A pipe would need a feeder for a large piece. */
+        return job_input_open_file(input, &text, worker->reuses_input ? &slot->input_fd : nullptr);
     }
     if (worker->input_kind != JOB_INPUT_NONE) {
-        worker_print(&bytes, slot->origin.printer, slot->entries.items, 1, nullptr);
+        worker_print(&bytes, slot->origin.printer, slot->entries.items, 1);
         first_bytes = bytes.length;
-        worker_print(&bytes, slot->origin.printer, slot->entries.items + 1, slot->entries.count - 1, nullptr);
+        worker_print(&bytes, slot->origin.printer, slot->entries.items + 1, slot->entries.count - 1);
     }
     int failure = job_input_open(input, worker->input_kind, &bytes, first_bytes);
     buffer_free(&bytes);
@@ -435,7 +426,7 @@ static void separate_calls(struct worker_slot *slot)
         count++;
     slot->is_call = count == 0;
     slot->entries.count = MAX(count, 1);
-    slot->run = job_run_of(&slot->entries);
+    slot->run = run_of_entries(&slot->entries);
     release_others(slot, taken, slot->run);
 }
 
@@ -490,8 +481,8 @@ static struct worker_slot *occupy_slot(struct worker *worker, const struct job_o
 
 uint64_t worker_start(struct worker *worker, const struct job_origin *origin, struct walrus_entries *entries)
 {
-    const uint64_t dropped_count = drop_earlier_runs(worker, origin->topic, job_run_of(entries));
-    struct worker_slot *slot = occupy_slot(worker, origin, job_run_of(entries));
+    const uint64_t dropped_count = drop_earlier_runs(worker, origin->topic, run_of_entries(entries));
+    struct worker_slot *slot = occupy_slot(worker, origin, run_of_entries(entries));
     const struct walrus_entries spare = slot->entries;
 
     slot->entries = *entries;

@@ -39,9 +39,9 @@ void worker_wait(struct worker *worker, int ms);
 /* Ends the command if it runs, and frees the slot. The caller releases the entries. */
 void worker_abandon(struct worker *worker, struct worker_slot *slot);
 
-/* Adds the entries to `bytes` as a command gets them. Unless `ends` is NULL, it gets the end of each there. */
+/* Adds the entries to `bytes` as a command gets them. */
 void worker_print(struct buffer *bytes, const struct entry_printer *printer, const struct walrus_entry *entries,
-                  size_t count, size_t *ends);
+                  size_t count);
 
 /* Points the job's source, and the subject of notes, to the job's topic. */
 void worker_select(const struct job_origin *origin);

@@ -51,6 +51,7 @@ struct worker_slot {
     struct job_environment environment;
     struct buffer argument; /* for the placeholders or $1; empty if there is none */
     char **arguments;
+    int input_fd; /* the file that each piece reuses, or -1 */
 
     /* SLOT_DONE */
     enum consumer_outcome outcome;
@@ -68,6 +69,7 @@ struct worker {
     unsigned job_count;     /* that may run side by side */
     uint32_t batch_entries; /* of --batch, or 0; a pipe changes it between jobs */
     bool collects_output;
+    bool reuses_input;   /* the command is known to leave no process behind that could read the next piece */
     bool is_coprocess;   /* see job_dialog.h */
     char delimiter;      /* of its lines */
     bool must_read;      /* even a single entry stays unfinished if the command has read none of it */

@@ -1,5 +1,5 @@
 /*
- * walrus_lines.h - many lines as one piece of text: how to append them, and how to find and count them.
+ * walrus_lines.h - many lines as one piece of text: how to append and read them, and how to find and count them.
  */
 #ifndef WALRUS_LINES_H
 #define WALRUS_LINES_H
@@ -22,6 +22,35 @@
  * (docs/internals/format.md). A replica below level 8 refuses the flag.
  */
 #define WALRUS_LINES (1U << 23)
+
+/*
+ * With a cursor's read or take, the flag lets the lines of a run stay together as one item, which is text as above. The
+ * item has the sequence and offset of its first line, so the next item tells how many it has. The last item is a single
+ * entry, and so is each one before an entry with metadata. The limits count entries as usual. A replica and an ordered
+ * group join nothing.
+ *
+ * This is walrus_read_entries() with such items.
+ */
+enum walrus_code walrus_read_lines(struct walrus_topic *topic, struct walrus_position *position,
+                                   const struct walrus_read_limits *limits, struct walrus_entries *entries,
+                                   struct walrus_error *error);
+
+/* The sequences of a read or take, whether or not its lines are joined. */
+static inline struct walrus_run run_of_entries(const struct walrus_entries *entries)
+{
+    struct walrus_run run = {0, 0};
+    if (entries->count > 0) {
+        run.first = entries->items[0].sequence;
+        run.end = entries->items[entries->count - 1].sequence + 1;
+    }
+    return run;
+}
+
+static inline uint64_t count_entries(const struct walrus_entries *entries)
+{
+    const struct walrus_run run = run_of_entries(entries);
+    return run.end - run.first;
+}
 
 /*
  * As walrus_cursor_finish(), but the results for the topic of the first one are text as with WALRUS_LINES, and have no
@@ -97,6 +126,16 @@ static inline const char *splitter_next(struct splitter *splitter)
     const char *next = left > 0 ? (const char *)memchr(splitter->at, splitter->delimiter, left) : NULL;
     splitter->at = next != NULL ? next + 1 : splitter->end;
     return next;
+}
+
+/* The bytes of the first `count` lines, each with the newline after it. The text must have so many newlines. */
+static inline size_t bytes_of_lines(const void *text, size_t length, uint64_t count)
+{
+    struct splitter splitter = splitter_of(text, length, '\n');
+    const char *last = NULL;
+    while (count-- > 0)
+        last = splitter_next(&splitter);
+    return last != NULL ? (size_t)(last + 1 - (const char *)text) : 0;
 }
 
 #pragma GCC visibility pop

@@ -179,7 +179,7 @@ static enum walrus_code take_locked(struct walrus_cursor *handle, const struct w
                                     uint64_t *exhausted, bool *needs_sync, struct walrus_error *error)
 {
     struct group_cursor *cursor = handle->shared;
-    struct cursor_run run = {.purpose = RUN_TAKE};
+    struct cursor_run run = {.purpose = RUN_TAKE, .may_join = (flags & WALRUS_LINES) != 0};
     bool nonblock = (flags & WALRUS_NONBLOCK) != 0, limited = terms->max_deliveries > 0;
     uint32_t backoff_ms = atomic_load_explicit(&cursor->group->backoff_ms, memory_order_relaxed);
     bool stores_counts = terms->as_jobs || backoff_ms != 0;
@@ -214,7 +214,7 @@ static enum walrus_code take_locked(struct walrus_cursor *handle, const struct w
         return WALRUS_OK;
     }
     const bool has_limits = group_has_limits(cursor->group);
-    if (has_limits && !limits_admit_locked(cursor, entries->count)) {
+    if (has_limits && !limits_admit_locked(cursor, count_entries(entries))) {
         entries_reset(entries);
         return WALRUS_OK;
     }
@@ -252,7 +252,7 @@ static enum walrus_code sync_counts(struct walrus_cursor *handle, const struct w
     const struct return_terms undelivered = {.is_uncounted = true};
     enum walrus_code code = queue_state_sync(handle->shared, error);
     if (code != WALRUS_OK)
-        (void)cursor_give_back(handle, entries->items[0].sequence, entries->count, &undelivered, NULL);
+        (void)cursor_give_back(handle, entries->items[0].sequence, count_entries(entries), &undelivered, NULL);
     return code;
 }
 

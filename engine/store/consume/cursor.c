@@ -105,10 +105,14 @@ static enum walrus_code serve_ahead(struct group_cursor *cursor, const struct wa
 
 /* A read that meets a failure returns the entries before it. The other replicas return more, so here that is an error.
  */
-static enum walrus_code read_completely(struct walrus_topic *topic, const struct walrus_read_limits *limits,
-                                       struct walrus_position *position, struct walrus_entries *entries,
+static enum walrus_code read_completely(struct group_cursor *cursor, const struct walrus_read_limits *limits,
+                                       struct cursor_run *run, struct walrus_entries *entries,
                                        struct walrus_error *error)
 {
+    struct walrus_topic *topic = cursor->topic;
+    struct walrus_position *position = &run->after;
+    if (run->may_join && !topic->log->is_replica && !group_is_ordered(cursor->group))
+        return topic_read_lines(topic, position, limits, entries, error);
     enum walrus_code code = topic_read_entries(topic, position, limits, entries, error);
     if (!topic->log->is_replica || code != WALRUS_OK || entries->count == 0 ||
         !read_limits_allow(limits, topic->delimiter_bytes, entries, 0) || entries_have_most_metadata(entries, limits))
@@ -126,8 +130,7 @@ static enum walrus_code read_completely(struct walrus_topic *topic, const struct
 
 /* The next new entries, and where the cursor stands behind them. */
 static enum walrus_code fetch_new(struct group_cursor *cursor, const struct walrus_read_limits *limits,
-                                  struct walrus_entries *entries, struct walrus_position *after,
-                                  struct walrus_error *error)
+                                  struct walrus_entries *entries, struct cursor_run *run, struct walrus_error *error)
 {
     bool ahead = cursor->ahead_next < cursor->ahead.count &&
                  cursor->ahead.items[cursor->ahead_next].sequence == cursor->claims.position.sequence;
@@ -151,10 +154,10 @@ static enum walrus_code fetch_new(struct group_cursor *cursor, const struct walr
         cursor->claims.position.hint_place = behind.hint_place;
         cursor->claims.position.hint_sequence = behind.hint_sequence;
     }
-    *after = cursor->claims.position;
+    run->after = cursor->claims.position;
     if (ahead)
-        return serve_ahead(cursor, limits, entries, after, error);
-    return read_completely(cursor->topic, limits, after, entries, error);
+        return serve_ahead(cursor, limits, entries, &run->after, error);
+    return read_completely(cursor, limits, run, entries, error);
 }
 
 /*
@@ -196,7 +199,7 @@ static enum walrus_code fetch_again(struct group_cursor *cursor, const struct ou
         return WALRUS_OK;
     run->after = (struct walrus_position){.sequence = range->first,
                                           .offset = range->first_offset == OFFSET_UNKNOWN ? 0 : range->first_offset};
-    return read_completely(cursor->topic, &bounded, &run->after, entries, error);
+    return read_completely(cursor, &bounded, run, entries, error);
 }
 
 static enum walrus_code fetch_ready(struct group_cursor *cursor, const struct walrus_read_limits *limits,
@@ -228,7 +231,7 @@ static enum walrus_code fetch_ready(struct group_cursor *cursor, const struct wa
         } else {
             run->again = false;
             run->first = cursor->claims.position.sequence;
-            code = fetch_new(cursor, limits, entries, &run->after, error);
+            code = fetch_new(cursor, limits, entries, run, error);
         }
         /* Retention may overtake the cursor at any moment. */
     } while (code == WALRUS_E_RANGE && atomic_load(&cursor->topic->first.sequence) != cursor->settled_first);
@@ -387,7 +390,7 @@ static enum walrus_code read_locked(struct walrus_cursor *handle, const struct w
     if (code != WALRUS_OK || *again)
         return code;
     if (group_has_limits(cursor->group))
-        limits_charge_locked(cursor, entries->count);
+        limits_charge_locked(cursor, count_entries(entries));
     cursor->queue.claims_changed = true;
     if (consistency->mode != WALRUS_STRICTLY_AT_ONCE)
         cursor->queue.last_read = (struct walrus_run){run->first, run->after.sequence};
@@ -478,7 +481,7 @@ enum walrus_code cursor_read(struct walrus_cursor *handle, const struct walrus_r
                          handle->shared->topic->name);
         again = false;
     }
-    struct cursor_run run = {.purpose = flags & WALRUS_PEEK ? RUN_PEEK : RUN_READ};
+    struct cursor_run run = {.purpose = flags & WALRUS_PEEK ? RUN_PEEK : RUN_READ, .may_join = (flags & WALRUS_LINES) != 0};
     if (!(flags & WALRUS_PEEK))
         atomic_store_explicit(&handle->is_searching, false, memory_order_relaxed);
     while (again)

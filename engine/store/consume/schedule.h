@@ -28,6 +28,7 @@ enum run_purpose { RUN_READ, RUN_PEEK, RUN_TAKE };
 /* What a call hands out. */
 struct cursor_run {
     enum run_purpose purpose;
+    bool may_join;                /* its lines, as WALRUS_LINES says */
     bool is_unfinished;           /* there is none yet, and the search has to go on */
     bool fetched;                 /* there is one, in the entries that it came with */
     bool again;                   /* it was given back before */

@@ -142,6 +142,8 @@ bool read_locate_known(struct walrus_topic *topic, const struct walrus_position 
     return topic_find_block(topic, position->sequence, &at->block, &at->block_end) && is_known(position, at);
 }
 
+enum read_style : uint8_t { READ_SINGLE_ENTRIES, READ_WITH_PRODUCERS, READ_JOINED_LINES };
+
 /* One read_entries() call. */
 struct reading {
     struct walrus_topic *topic;
@@ -152,9 +154,34 @@ struct reading {
     uint64_t sequence; /* of the next entry */
     uint64_t offset;
     size_t metadata_bytes;
-    bool shows_producers;
+    enum read_style style;
     bool full; /* the limits allow no more */
 };
+
+static uint64_t entries_so_far(const struct reading *reading)
+{
+    return reading->entries->count > 0 ? reading->sequence - reading->entries->items[0].sequence : 0;
+}
+
+static uint64_t entries_left(const struct reading *reading)
+{
+    return read_limits_entries(reading->limits) - entries_so_far(reading);
+}
+
+/* The bytes that count for max_bytes. */
+static uint64_t bytes_so_far(const struct reading *reading)
+{
+    const uint32_t uncounted_bytes = reading->limits->count_delimiters ? 0 : reading->topic->delimiter_bytes;
+    const struct walrus_entries *entries = reading->entries;
+    return entries->count > 0 ? reading->offset - entries->items[0].offset - entries_so_far(reading) * uncounted_bytes : 0;
+}
+
+/* Whether the limits allow `count` more entries, whose payloads have `bytes` in all. */
+static bool has_room(const struct reading *reading, uint64_t count, uint64_t bytes)
+{
+    const uint64_t counted_bytes = reading->limits->count_delimiters ? count * reading->topic->delimiter_bytes : 0;
+    return count <= entries_left(reading) && bytes_so_far(reading) + bytes + counted_bytes <= reading->limits->max_bytes;
+}
 
 uint64_t read_room(const struct entry_place *at, uint64_t offset, uint64_t stream_bytes)
 {
@@ -181,8 +208,7 @@ static uint64_t wanted_bytes(const struct reading *reading)
     uint64_t used = entries->count > 0 ? reading->offset - entries->items[0].offset : 0;
     uint64_t wanted = limits->max_bytes > used ? limits->max_bytes - used : 0;
     wanted = min_u64(read_room(&reading->at, reading->offset, min_u64(wanted, CHUNK_MAX)), CHUNK_MAX);
-    size_t most = read_limits_entries(limits);
-    return most > entries->count ? min_u64(wanted, room_of_entries(reading, most - entries->count)) : wanted;
+    return entries_left(reading) > 0 ? min_u64(wanted, room_of_entries(reading, entries_left(reading))) : wanted;
 }
 
 static uint64_t left_in_block(const struct entry_place *at)
@@ -196,7 +222,7 @@ static void take_metadata(struct reading *reading, uint8_t *record, size_t exten
     bool is_metadata = (record[RECORD_AT_FLAGS] & RECORD_HAS_METADATA) != 0;
     uint8_t *payload = record + RECORD_HEADER_BYTES + extension;
     size_t length = metadata_unpack(payload, is_metadata ? extension : 0);
-    if (length >= METADATA_PRODUCER_BYTES && !reading->shows_producers)
+    if (length >= METADATA_PRODUCER_BYTES && reading->style != READ_WITH_PRODUCERS)
         length = metadata_hide_producer(payload);
     reading->metadata_bytes += length;
     reading->full = reading->metadata_bytes > read_limits_metadata(reading->limits);
@@ -221,11 +247,10 @@ __attribute__((noinline)) static size_t take_plain_entries(struct reading *readi
     const struct block *block = reading->at.block;
     const uint32_t seed = block->seed, delimiter_bytes = reading->topic->delimiter_bytes;
     const uint32_t counted_bytes = reading->limits->count_delimiters ? delimiter_bytes : 0;
-    const uint64_t used = reading->offset - entries->items[0].offset - entries->count * (delimiter_bytes - counted_bytes);
-    const uint64_t most = min_u64(read_limits_entries(reading->limits), entries->items_capacity);
+    const uint64_t most = min_u64(entries_left(reading), entries->items_capacity - entries->count);
     const uint64_t first_sequence = block->first_sequence, first_offset = block->first_offset;
-    const uint64_t end = min_u64(limit, reading->sequence + most - entries->count);
-    uint64_t room = reading->limits->max_bytes - min_u64(used, reading->limits->max_bytes);
+    const uint64_t end = min_u64(limit, reading->sequence + most);
+    uint64_t room = reading->limits->max_bytes - min_u64(bytes_so_far(reading), reading->limits->max_bytes);
     uint64_t sequence = reading->sequence, offset = reading->offset;
     struct walrus_entry *item = entries->items + entries->count;
     uint8_t *const bytes = entries->buffer + buffer_offset;
@@ -267,8 +292,7 @@ static bool take_run(struct reading *reading, size_t payload_at, struct record_h
     struct walrus_entries *entries = reading->entries;
     const struct block *block = reading->at.block;
     const size_t most_bytes = run.payload_bytes + record_entry_count(&run) * METADATA_LENGTH_BYTES;
-    const size_t allowed = read_limits_entries(reading->limits) - entries->count;
-    const size_t count = min_u64(limit - reading->sequence, allowed);
+    const size_t count = min_u64(limit - reading->sequence, entries_left(reading));
     const uint64_t index = reading->sequence - block->first_sequence;
     if (!entries_reserve(entries, SHORT_LINE_BYTES + most_bytes + SHORT_LINE_BYTES) ||
         !ARRAY_RESERVE(&entries->items, &entries->items_capacity, entries->count + min_u64(count, run.more_entries + 1u)))
@@ -281,7 +305,7 @@ static bool take_run(struct reading *reading, size_t payload_at, struct record_h
     const uint64_t max_bytes = reading->limits->max_bytes, end = reading->sequence + record_entry_count(&run);
     uint64_t sequence = reading->sequence, offset = block->first_offset + run.stream_offset;
     struct walrus_entry *const items = entries->items, *item = items + entries->count;
-    uint64_t used = item > items ? offset - items->offset - entries->count * (delimiter_bytes - counted_bytes) : 0;
+    uint64_t used = bytes_so_far(reading);
     size_t to = entries->buffer_used + SHORT_LINE_BYTES;
     while (sequence < end) {
         const size_t length = (size_t)((sequence + 1 < end ? splitter_next(&splitter) : splitter.end) - line);
@@ -302,10 +326,53 @@ static bool take_run(struct reading *reading, size_t payload_at, struct record_h
     }
     entries->buffer_used = to;
     entries->count = (size_t)(item - items);
-    reading->full = sequence < end || entries->count == read_limits_entries(reading->limits);
     reading->sequence = sequence;
     reading->offset = offset;
+    reading->full = sequence < end || entries_left(reading) == 0;
     return true;
+}
+
+/* A run that is wanted whole becomes one item, and stays where it was read. Others go line by line. */
+static bool take_or_join_run(struct reading *reading, size_t payload_at, const struct record_header *run, uint64_t limit)
+{
+    const struct block *block = reading->at.block;
+    const uint64_t count = record_entry_count(run), offset = block->first_offset + run->stream_offset;
+    if (reading->style != READ_JOINED_LINES || block->first_sequence + run->index != reading->sequence ||
+        count > limit - reading->sequence || !has_room(reading, count, run->payload_bytes - run->more_entries))
+        return take_run(reading, payload_at, *run, limit);
+    store_le16(reading->entries->buffer + payload_at - METADATA_LENGTH_BYTES, 0);
+    if (!entries_add(reading->entries, payload_at, run->payload_bytes, reading->sequence, offset, run->time_ns))
+        return false;
+    reading->sequence += count;
+    reading->offset = offset + run->payload_bytes + 1;
+    return true;
+}
+
+/*
+ * Gives the last line of a joined item an item of its own. The other lines move into their record's header, which is
+ * decoded, to make room for the length of its metadata. False without memory.
+ */
+static bool split_last_line(struct reading *reading)
+{
+    struct walrus_entries *entries = reading->entries;
+    if (entries->count == 0 || entries->items[entries->count - 1].sequence + 1 == reading->sequence)
+        return true;
+    const struct walrus_entry run = entries->items[entries->count - 1];
+    const size_t at = (size_t)run.data;
+    uint8_t *text = entries->buffer + at;
+    const size_t start = (size_t)((uint8_t *)memrchr(text, '\n', run.length) + 1 - text);
+    if (!entries_add(entries, at + start, run.length - start, reading->sequence - 1, run.offset + start, run.time_ns))
+        return false;
+    memmove(text - 1 - METADATA_LENGTH_BYTES, text - METADATA_LENGTH_BYTES, METADATA_LENGTH_BYTES + start - 1);
+    store_le16(text + start - METADATA_LENGTH_BYTES, 0);
+    entries->items[entries->count - 2].data = (const void *)(at - 1);
+    entries->items[entries->count - 2].length = start - 1;
+    return true;
+}
+
+static enum walrus_code out_of_memory(const struct reading *reading, struct walrus_error *error)
+{
+    return error_set(error, WALRUS_E_NO_MEMORY, 0, "read of '%s': out of memory", reading->topic->name);
 }
 
 /*
@@ -344,7 +411,7 @@ static enum walrus_code parse_chunk(struct reading *reading, size_t buffer_offse
             break;
         }
         const bool is_run = header.more_entries > 0;
-        if (!read_limits_allow(reading->limits, topic->delimiter_bytes, entries, is_run ? 0 : header.payload_bytes)) {
+        if (entries->count > 0 && !has_room(reading, 1, is_run ? 0 : header.payload_bytes)) {
             reading->full = true;
             break;
         }
@@ -355,8 +422,8 @@ static enum walrus_code parse_chunk(struct reading *reading, size_t buffer_offse
         if (is_run) {
             if (!line_run_holds(&header, bytes + RECORD_HEADER_BYTES)) {
                 damage = "its payload has a wrong checksum";
-            } else if (!take_run(reading, buffer_offset + at + RECORD_HEADER_BYTES, header, limit)) {
-                return error_set(error, WALRUS_E_NO_MEMORY, 0, "read of '%s': out of memory", topic->name);
+            } else if (!take_or_join_run(reading, buffer_offset + at + RECORD_HEADER_BYTES, &header, limit)) {
+                return out_of_memory(reading, error);
             } else if (reading->sequence == block->first_sequence + record_end_index(&header)) {
                 reading->at.place += total;
                 at += total;
@@ -369,6 +436,8 @@ static enum walrus_code parse_chunk(struct reading *reading, size_t buffer_offse
             damage = "its payload has a wrong checksum";
             break;
         }
+        if (extension > 0 && !split_last_line(reading))
+            return out_of_memory(reading, error);
         /* The header is decoded, so its last bytes are free for the length of the metadata. */
         if (__builtin_expect(extension == 0, true))
             store_le16(bytes + RECORD_HEADER_BYTES - METADATA_LENGTH_BYTES, 0);
@@ -377,7 +446,7 @@ static enum walrus_code parse_chunk(struct reading *reading, size_t buffer_offse
         reading->offset = block->first_offset + header.stream_offset;
         if (!entries_add(entries, buffer_offset + at + RECORD_HEADER_BYTES + extension, header.payload_bytes,
                          reading->sequence, reading->offset, header.time_ns))
-            return error_set(error, WALRUS_E_NO_MEMORY, 0, "read of '%s': out of memory", topic->name);
+            return out_of_memory(reading, error);
         reading->sequence++;
         reading->offset += header.payload_bytes + topic->delimiter_bytes;
         reading->at.place += total;
@@ -437,7 +506,7 @@ static enum walrus_code read_extents(struct reading *reading, struct extent *ext
     for (size_t i = 0; i < count; i++)
         size += extents[i].size;
     if (!entries_reserve(entries, size))
-        return error_set(error, WALRUS_E_NO_MEMORY, 0, "read of '%s': out of memory", reading->topic->name);
+        return out_of_memory(reading, error);
     for (size_t i = 0, at = buffer_offset; i < count; at += extents[i++].size) {
         const struct entry_place *place = &extents[i].at;
         iov[i] = (struct iovec){.iov_base = entries->buffer + at, .iov_len = extents[i].size};
@@ -492,7 +561,7 @@ static enum walrus_code read_chunk(struct reading *reading, struct walrus_error 
                        : read_damaged(reading->topic, block, place, reading->sequence, "its block is too short", error);
         }
         if (!entries_reserve(reading->entries, size))
-            return error_set(error, WALRUS_E_NO_MEMORY, 0, "read of '%s': out of memory", reading->topic->name);
+            return out_of_memory(reading, error);
         rc = io_read_padded(block_file(block), reading->entries->buffer + buffer_offset, size,
                             block->segment_offset + place);
         if (rc < 0)
@@ -546,11 +615,11 @@ static bool pass_gap(const struct walrus_topic *topic, struct topic_view *view, 
 }
 
 static enum walrus_code read_entries(struct walrus_topic *topic, struct walrus_position *position,
-                                     const struct walrus_read_limits *limits, bool shows_producers,
+                                     const struct walrus_read_limits *limits, enum read_style style,
                                      struct walrus_entries *entries, struct walrus_error *error)
 {
     struct reading reading = {.topic = topic,
-                              .shows_producers = shows_producers,
+                              .style = style,
                               .limits = limits,
                               .entries = entries,
                               .sequence = position->sequence,
@@ -575,6 +644,10 @@ static enum walrus_code read_entries(struct walrus_topic *topic, struct walrus_p
             code = read_more(&reading, error);
         read_note_progress(&reading.at, &reading.view, reading.sequence);
     }
+    if (!split_last_line(&reading)) {
+        entries_reset(entries);
+        code = out_of_memory(&reading, error);
+    }
     if (code == WALRUS_OK || entries->count > 0) {
         /* What was read before the failure is good; the next call begins with the failure. */
         code = WALRUS_OK;
@@ -595,12 +668,19 @@ enum walrus_code topic_read_entries(struct walrus_topic *topic, struct walrus_po
                                     const struct walrus_read_limits *limits, struct walrus_entries *entries,
                                     struct walrus_error *error)
 {
-    return read_entries(topic, position, limits, false, entries, error);
+    return read_entries(topic, position, limits, READ_SINGLE_ENTRIES, entries, error);
+}
+
+enum walrus_code topic_read_lines(struct walrus_topic *topic, struct walrus_position *position,
+                                  const struct walrus_read_limits *limits, struct walrus_entries *entries,
+                                  struct walrus_error *error)
+{
+    return read_entries(topic, position, limits, READ_JOINED_LINES, entries, error);
 }
 
 enum walrus_code topic_read_with_producers(struct walrus_topic *topic, struct walrus_position *position,
                                            const struct walrus_read_limits *limits, struct walrus_entries *entries,
                                            struct walrus_error *error)
 {
-    return read_entries(topic, position, limits, true, entries, error);
+    return read_entries(topic, position, limits, READ_WITH_PRODUCERS, entries, error);
 }

@@ -8,6 +8,7 @@
 #include <stdbool.h>
 
 #include <walrus/walrus.h>
+#include <walrus/walrus_lines.h>
 
 #include "format/metadata.h"
 #include "format/record_header.h"
@@ -60,6 +61,11 @@ enum walrus_code topic_read_with_producers(struct walrus_topic *topic, struct wa
 enum walrus_code topic_read_entries(struct walrus_topic *topic, struct walrus_position *position,
                                     const struct walrus_read_limits *limits, struct walrus_entries *entries,
                                     struct walrus_error *error);
+
+/* walrus_read_lines(), likewise. */
+enum walrus_code topic_read_lines(struct walrus_topic *topic, struct walrus_position *position,
+                                  const struct walrus_read_limits *limits, struct walrus_entries *entries,
+                                  struct walrus_error *error);
 
 /* walrus_read_stream(); with `cached`, walrus_read_stream_cached() */
 enum walrus_code topic_read_stream(struct walrus_topic *topic, struct walrus_position *position, uint64_t offset,
