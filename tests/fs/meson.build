@@ -53,6 +53,12 @@ if get_option('b_sanitize') != 'none'
 endif
 test('mount soak', python, args: [files('../soak/soak.py'), '--minutes', '0.15'], env: soak_environment,
   depends: [walrusfs, walrus_tool], suite: ['programs', 'extra'], timeout: 300)
+rotations = [files('../soak/rotations.py'), '--minutes=0', '--pause=0.1']
+test('kills and rotations', python, args: rotations, env: soak_environment, depends: [walrusfs, walrus_tool],
+  suite: ['plain', 'extra'], timeout: 400)
+test('kills and rotations, control, removed files', bash, env: soak_environment, depends: [walrusfs, walrus_tool],
+  args: ['-c', '"$@" 2>&1 | tee /dev/stderr | grep "hub/files/access differs: [1-9][0-9]* lines are missing"', 'bash',
+    python.full_path(), rotations, '--rounds=5', '--control', '--seed=1'], suite: ['plain', 'slow'], timeout: 400)
 foreach name, flags : have_cluster ? {'pipeline campaign': [], 'pipeline campaign with shards': ['--cluster', '--faults=5']} : {}
   test(name, python, args: [files('../soak/pipeline.py'), flags], depends: [walrusfs, walrus_tool], timeout: 400,
     env: {'WALRUS': walrus_tool.full_path(), 'PYTHONDONTWRITEBYTECODE': '1'}, suite: ['plain', flags == [] ? 'extra' : 'slow'])
