@@ -2,7 +2,7 @@
 # Builds the Debian packages with tools/release and unpacks them into a scratch root. With only that root, it
 # runs the README's examples, passes the sample logs through a mount, and runs the tests of debian/tests.
 #
-#   debian.sh [DIRECTORY]     also keeps the packages in DIRECTORY
+#   debian.sh [DIRECTORY [URL]]     also keeps the packages in DIRECTORY; builds a clone of the git URL, not this tree
 # shellcheck disable=SC2154,SC2119
 source "$(dirname "$0")/../fs/lib.sh"
 top=$(cd "$(dirname "$0")/../.." && pwd)
@@ -12,9 +12,15 @@ WALRUSFS=true setup
 root=$WORK/root
 set -o pipefail
 
+sources=$top
+if [ $# -gt 1 ]; then
+    sources=$WORK/clone
+    git clone --quiet --depth 1 "$2" "$sources" || { fail "git clone $2"; finish; }
+fi
 # Symbols for a debugger and a better compression would only cost time here.
 DEB_BUILD_OPTIONS="noautodbgsym parallel=$(nproc)" DEB_CFLAGS_APPEND=-g0 DPKG_DEB_COMPRESSOR_TYPE=gzip \
-    "$top/tools/release" --no-install --output "$WORK" debian >/dev/null || { fail "tools/release debian"; finish; }
+    "$sources/tools/release" --no-install --output "$WORK" debian >/dev/null || { fail "tools/release debian"; finish; }
+rm -rf "$WORK/clone"
 [ -z "$keep" ] || cp "$WORK"/*.deb "$keep"
 for package in walrusfs walrus-tools libwalrus1 libwalrus-dev; do
     dpkg-deb -x "$WORK/$package"_*.deb "$root" || fail "no package $package"

@@ -86,7 +86,7 @@ class Campaign:
     def prepare(self, suite, runs):
         """Builds in the suite's tree. Returns the tests of each run."""
         self.say(f"building in {suite}")
-        tree = Tree(self.cache, suite)
+        tree = Tree(self.cache, self.cache.tree(suite))
         tests = {test["name"]: test for test in tree.configure()}
         chosen = {run: self.choose(run, tests) for run in runs}
         tree.build([test for some in chosen.values() for test in some])
@@ -96,7 +96,7 @@ class Campaign:
     def execute(self, run, tests):
         """Leaves the files by which tests/summary.py judges a build."""
         self.say(f"{run.name}: {len(tests)} tests")
-        tree, results = Tree(self.cache, run.suite), self.results / f"build-{run.name}"
+        tree, results = Tree(self.cache, self.cache.tree(run.suite)), self.results / f"build-{run.name}"
         (results / "meson-logs").mkdir(parents=True)
         (results / "chosen.txt").write_text("".join(f"{test['name']}\n" for test in tests))
         # Under emulation, a cluster does not start in time beside other tests.

@@ -25,8 +25,8 @@ def conda_cat(cache):
 
 
 class Tree:
-    def __init__(self, cache, suite):
-        self.cache, self.root = cache, cache.tree(suite)
+    def __init__(self, cache, root):
+        self.cache, self.root = cache, root
 
     def outside(self, path):
         return self.root / path.lstrip("/")
