@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "fs/cache/cached_reads.h"
 #include "fs/callers/programs/intent.h"
 #include "fs/state/fs_state.h"
 #include "fs/state/node_base.h"
@@ -200,7 +201,8 @@ int shared_node_admit(struct request *request, const struct node *node, const st
     }
     const uint64_t gone_bytes = node->view == VIEW_TOPICS ? info->gone_bytes : 0;
     const struct node_company company = node_table_company(nodes, node->node_id, gone_bytes);
-    const bool is_unsafe = company.has_other_offsets || may_spoil_cache(request, &company);
+    const bool is_unsafe =
+        company.has_other_offsets || may_spoil_cache(request, &company) || cached_reads_disturbs(node);
     if (is_unsafe && node_table_retire(nodes, node->node_id) && begin_unknown_retry(request)) {
         return ESTALE;
     }

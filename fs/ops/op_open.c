@@ -20,6 +20,7 @@
 #include "fs/ops/operations.h"
 #include "fs/remote/root_lock.h"
 #include "fs/callers/callers.h"
+#include "fs/cache/cached_reads.h"
 #include "fs/cache/shared_node.h"
 #include "fs/state/caller_kind.h"
 #include "fs/transport/request.h"
@@ -111,6 +112,7 @@ static void reply_open(struct request *request, struct node *node, const struct 
         fuse_reply_err(request->req, status);
         return;
     }
+    cached_reads_choose(request, node, file, info, may_wait);
     callers_open(request, node, file, caller_kinds);
     if ((file->kind->is_stream ? reply_stream(request) : fuse_reply_open(request->req, &request->file_info)) != 0) {
         open_files_close(request->fs, file);
@@ -160,7 +162,7 @@ static int open_node(struct request *request, const struct node *node, bool may_
     if (status == 0) {
         status = choose_kind(request, node, has_topic ? info : NULL, &kind);
     }
-    if (status == 0 && kind->open_waits && !may_wait) {
+    if (status == 0 && !may_wait && (kind->open_waits || cached_reads_open_waits(request, node, kind, info))) {
         status = EINPROGRESS;
     }
     if (status == 0 && has_topic && kind->lingers) {

@@ -25,6 +25,10 @@ static void op_init(void *userdata, struct fuse_conn_info *connection)
      */
     connection->want &= ~(unsigned)(FUSE_CAP_WRITEBACK_CACHE | FUSE_CAP_SPLICE_READ | FUSE_CAP_SPLICE_WRITE |
                                     FUSE_CAP_SPLICE_MOVE | FUSE_CAP_ASYNC_DIO | FUSE_CAP_HANDLE_KILLPRIV);
+    /* The kernel would ask for the mtime before each read from its cache. Only a server's bytes can be replaced. */
+    if (!fs->options->is_remote) {
+        connection->want &= ~(unsigned)FUSE_CAP_AUTO_INVAL_DATA;
+    }
     /* Closing files is such a request, and may wait for the disk: it must not hold up readahead. */
     connection->max_background = 128;
     fs->transport.before_write_answer = page_cache_end_write;

@@ -26,6 +26,17 @@ def request(port: int, path: str, method: str = "GET") -> tuple[int, str]:
         return answer.status, answer.read().decode()
 
 
+def open_as(program: str, path: pathlib.Path, flags: int = os.O_RDONLY) -> int:
+    """Opens the file in a thread that has this program's name meanwhile."""
+    comm = pathlib.Path("/proc/thread-self/comm")
+    own_name = comm.read_text().rstrip("\n")
+    comm.write_text(program)
+    try:
+        return os.open(path, flags)
+    finally:
+        comm.write_text(own_name)
+
+
 class MountTest(unittest.TestCase):
     """The daemon is started through the link self.program, which a test may point elsewhere."""
 

@@ -20,7 +20,7 @@ import time
 
 from support import nodes
 from support.checks import wait_until
-from support.plain_mount import MountTest, run_mount_tests
+from support.plain_mount import MountTest, open_as, run_mount_tests
 from support.programs import is_running
 
 SEED = int(os.environ.get("WALRUS_TEST_SEED") or random.getrandbits(48))
@@ -28,19 +28,21 @@ EPISODES = int(os.environ.get("WALRUS_TEST_EPISODES", "4"))
 STEPS = 150
 SIZES = [1, 7, 100, 4096, 5000, 70000, 1 << 20]
 WHOLE_READ_BYTES = (1 << 20) - mmap.PAGESIZE
+CACHED_PROGRAMS = ["sed", "cat"]
 DAMAGED = b"this entry will be damaged\n"
 
 
 class Descriptor:
     """An open topic. Its offsets count from `base` in the stream, which has no entry that a repair gave up."""
 
-    def __init__(self, path, stream_length):
-        self.fd = os.open(path, os.O_RDONLY)
+    def __init__(self, path, stream_length, program):
+        self.fd = open_as(program, path)
+        self.may_be_cached = program in CACHED_PROGRAMS  # the daemon may not see its reads
         self.base = stream_length - os.fstat(self.fd).st_size
         self.mappings = []
         self.last_read = range(0)
         self.seen_end = None
-        self.may_skip = True  # its last read was a read(2) that returned
+        self.may_skip = not self.may_be_cached  # its last read was a read(2) that returned
         self.is_outdated = False  # a repair came after the open
         # A reader that was overtaken reads the offsets from run_start to run_end that many bytes further on.
         self.run_start = self.run_end = self.skipped = 0
@@ -64,6 +66,7 @@ class Descriptor:
 
 class Episode:
     """One topic, and the model of it."""
+    programs = ["reader"]
 
     def __init__(self, test, name, dice):
         self.test, self.name, self.dice = test, name, dice
@@ -146,7 +149,7 @@ class Episode:
         if len(self.descriptors) == 4:
             self.descriptors.pop(self.dice.randrange(4)).close()
         head = self.head()
-        self.descriptors.append(descriptor := Descriptor(self.path, len(self.stream)))
+        self.descriptors.append(descriptor := Descriptor(self.path, len(self.stream), self.dice.choice(self.programs)))
         self.check(descriptor.base >= head and descriptor.base in self.starts, "a new file starts at no retained entry")
 
     def fstat(self, descriptor):
@@ -183,7 +186,7 @@ class Episode:
         except OSError as error:
             if descriptor.is_ambiguous(offset) or descriptor.may_be_ambiguous(offset):
                 return
-            self.check_failure(descriptor, place, error)
+            self.check_failure(descriptor, place - (offset % mmap.PAGESIZE if descriptor.may_be_cached else 0), error)
             self.check(offset != descriptor.last_read.stop or not descriptor.may_skip or descriptor.is_outdated,
                        f"{error} for a reader that was overtaken")
             return
@@ -194,7 +197,7 @@ class Episode:
         if data and descriptor.run_start <= offset <= descriptor.run_end:
             descriptor.run_start, descriptor.run_end = offset, max(descriptor.run_end, offset + len(data))
             descriptor.run_was_large = len(data) > WHOLE_READ_BYTES
-        descriptor.last_read, descriptor.may_skip = range(offset, offset + len(data)), True
+        descriptor.last_read, descriptor.may_skip = range(offset, offset + len(data)), not descriptor.may_be_cached
 
     def read(self, descriptor):
         self.read_at(descriptor, os.lseek(descriptor.fd, 0, os.SEEK_CUR), lambda size: os.read(descriptor.fd, size))
@@ -245,14 +248,18 @@ class Episode:
                 end = min(offset + self.dice.choice(SIZES), len(view))
                 self.copy(descriptor, offset, end, lambda at: os.write(self.sink.fileno(), view[at:end]))
 
-    def run(self):
-        events = {self.append: 8, self.open: 6, self.trim: 2.5, self.retain: 2, self.split: 0.3,
-                  self.restart: 0.7, self.damage_and_repair: 0.2}
-        calls = {self.read: 25, self.pread: 10, self.seek: 3, self.fstat: 3, self.sendfile: 6, self.map: 2,
-                 self.read_mapping: 6}
+    def begin(self):
+        """Returns the events of the episode, with their weights."""
         self.append(200)
         if self.dice.random() < 0.5:
             self.damage_and_repair()
+        return {self.append: 8, self.open: 6, self.trim: 2.5, self.retain: 2, self.split: 0.3, self.restart: 0.7,
+                self.damage_and_repair: 0.2}
+
+    def run(self):
+        events = self.begin()
+        calls = {self.read: 25, self.pread: 10, self.seek: 3, self.fstat: 3, self.sendfile: 6, self.map: 2,
+                 self.read_mapping: 6}
         self.open()
         for step in self.dice.choices([*events, *calls], [*events.values(), *calls.values()], k=STEPS):
             descriptor = self.dice.choice(self.descriptors)
@@ -263,6 +270,27 @@ class Episode:
         self.sink.close()
         for descriptor in self.descriptors:
             descriptor.close()
+
+
+class CachedEpisode(Episode):
+    """The topic is large and at first frees nothing, so these programs read a local one through the page cache."""
+    programs = CACHED_PROGRAMS
+
+    def reopen(self):
+        while self.descriptors:
+            self.descriptors.pop().close()
+        self.open()
+
+    def rename(self):
+        if "/" not in self.name:
+            self.path.rename(self.test.mnt / (self.name + "r"))
+            self.name += "r"
+
+    def begin(self):
+        while len(self.stream) < 1 << 20:
+            self.append(1000)
+        return {self.append: 8, self.open: 2, self.reopen: 6, self.rename: 1, self.trim: 0.6, self.retain: 0.2,
+                self.split: 0.2, self.restart: 0.7}
 
 
 def download(path, is_over, results):
@@ -305,7 +333,7 @@ class Local(MountTest):
                 self.splices_through_cache = True
 
     def start(self):
-        self.mount("-o", "revive,retention=all")
+        self.mount("-o", "revive,revive_limit=100,retention=all")
 
     def writer_path(self, name):
         return self.mnt / name
@@ -337,6 +365,12 @@ class Local(MountTest):
         print("seed", SEED, flush=True)
         for number in range(EPISODES):
             with contextlib.closing(Episode(self, f"t{number}", random.Random(f"{SEED} {number}"))) as episode:
+                episode.run()
+
+    def test_random_steps_of_cached_readers(self):
+        print("seed", SEED, flush=True)
+        for number in range(EPISODES):
+            with contextlib.closing(CachedEpisode(self, f"t{number}", random.Random(f"{SEED} {number}"))) as episode:
                 episode.run()
 
     def test_a_seek_finds_the_end_while_inotify_events_are_raised(self):
