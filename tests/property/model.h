@@ -216,6 +216,9 @@ void look_at_retention(struct run *run);
 
 struct model_topic *some_topic(struct run *run);
 struct walrus_read_limits some_limits(struct random_source *random);
+/* WALRUS_LINES or 0. After a read with that flag, the second call gives each line an item of its own. */
+unsigned some_joining(const struct run *run);
+void split_joined_lines(struct run *run, struct walrus_entries *entries);
 struct walrus_consistency some_consistency(struct run *run);
 
 void append_one(struct run *run);

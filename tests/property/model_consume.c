@@ -276,7 +276,9 @@ static void read_once(struct run *run, struct grip grip, struct walrus_read_limi
     uint64_t interval = interval_of(run, &grip), before = grip.topic->first;
     uint64_t low_before = model_low(grip.cursor, before);
     note_limit(run, grip.topic);
-    enum walrus_code code = walrus_cursor_read(grip.handle->cursor, &limits, flags, &entries, &error);
+    enum walrus_code code = walrus_cursor_read(grip.handle->cursor, &limits, flags | some_joining(run), &entries, &error);
+    if (some_joining(run))
+        split_joined_lines(run, &entries);
     if (code == WALRUS_E_WOULD_BLOCK && (flags & WALRUS_NONBLOCK)) {
         walrus_entries_free(&entries);
         return;
@@ -360,7 +362,7 @@ static void take_by(struct run *run, struct grip grip)
     struct walrus_read_limits limits = some_limits(&run->random);
     if (limits.max_entries == 0 || limits.max_entries > TAKE_AT_MOST)
         limits.max_entries = TAKE_AT_MOST;
-    unsigned flags = random_percent(&run->random, 5) ? WALRUS_NONBLOCK : 0;
+    unsigned flags = (random_percent(&run->random, 5) ? WALRUS_NONBLOCK : 0) | some_joining(run);
     uint32_t lease_ms = random_percent(&run->random, 10) ? (random_percent(&run->random, 10) ? 1 : 3600000) : 0;
     uint64_t before = grip.topic->first;
     note_limit(run, grip.topic);
@@ -373,6 +375,8 @@ static void take_by(struct run *run, struct grip grip)
     enum walrus_code code =
         jobs ? walrus_cursor_take_jobs(grip.handle->cursor, &limits, flags, jobs, &entries, NULL, &error)
              : walrus_cursor_take(grip.handle->cursor, &limits, flags, lease_ms, &entries, &error);
+    if (some_joining(run))
+        split_joined_lines(run, &entries);
     if (code == WALRUS_E_WOULD_BLOCK && (flags & WALRUS_NONBLOCK)) {
         walrus_entries_free(&entries);
         return;

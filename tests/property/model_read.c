@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "../support/payload.h"
+#include "store/read/read.h"
 
 struct walrus_read_limits some_limits(struct random_source *random)
 {
@@ -19,6 +20,51 @@ struct walrus_read_limits some_limits(struct random_source *random)
         limits.max_entries = 1 + random_below(random, 50);
     limits.count_delimiters = random_percent(random, 30);
     return limits;
+}
+
+unsigned some_joining(const struct run *run)
+{
+    return run->op % 3 == 0 ? 0 : WALRUS_LINES;
+}
+
+static void add_plain_entry(struct run *run, struct walrus_entries *entries, struct walrus_entry line)
+{
+    uint8_t *copy = calloc(1, METADATA_LENGTH_BYTES + line.length);
+    if (copy == nullptr)
+        abort();
+    line.data = memcpy(copy + METADATA_LENGTH_BYTES, line.data, line.length);
+    if (!entries_add_copy(entries, &line))
+        differ(run, "no memory for a line");
+    free(copy);
+}
+
+void split_joined_lines(struct run *run, struct walrus_entries *entries)
+{
+    struct walrus_entries single = {};
+    for (size_t i = 0; i < entries->count; i++) {
+        struct walrus_entry rest = entries->items[i];
+        const uint64_t end = i + 1 < entries->count ? entries->items[i + 1].sequence : rest.sequence + 1;
+        if (end == rest.sequence + 1) {
+            if (!entries_add_copy(&single, &rest))
+                differ(run, "no memory for an entry");
+            continue;
+        }
+        if (count_delimiters(rest.data, rest.length, '\n') != end - rest.sequence - 1 ||
+            walrus_entry_metadata(&rest).length > 0 || walrus_entry_metadata(&entries->items[i + 1]).length > 0)
+            differ(run, "the joined lines from %" PRIu64 " on do not fit the next item", rest.sequence);
+        while (rest.sequence + 1 < end) {
+            struct walrus_entry line = rest;
+            const size_t bytes = bytes_of_lines(rest.data, rest.length, 1);
+            line.length = bytes - 1;
+            add_plain_entry(run, &single, line);
+            rest = (struct walrus_entry){(const char *)rest.data + bytes, rest.length - bytes, rest.sequence + 1,
+                                         rest.offset + bytes, rest.time_ns};
+        }
+        add_plain_entry(run, &single, rest);
+    }
+    entries_settle(&single);
+    walrus_entries_free(entries);
+    *entries = single;
 }
 
 /* Whether a read at `sequence` gave entries; else what stands there has been freed, as it may have been. */
@@ -42,7 +88,10 @@ static bool read_on(struct run *run, struct model_topic *topic, struct walrus_po
     struct walrus_entries entries = {0};
     struct walrus_error error = {0};
     uint64_t sequence = position->sequence, first = topic->first;
-    enum walrus_code code = walrus_read_entries(topic->handle, position, limits, &entries, &error);
+    enum walrus_code code =
+        (some_joining(run) ? walrus_read_lines : walrus_read_entries)(topic->handle, position, limits, &entries, &error);
+    if (some_joining(run))
+        split_joined_lines(run, &entries);
     bool retained = was_retained(run, topic, code, &error, sequence, first, what);
     if (retained) {
         check_entries(run, topic, &entries, sequence, topic->count, limits);

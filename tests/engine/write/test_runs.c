@@ -1,11 +1,13 @@
 /* test_runs.c - lines that are appended as text share records, and are entries all the same. */
 #include "checking.h"
+#include "scheduling.h"
 
 #include <walrus/walrus_compress.h>
 #include <walrus/walrus_lines.h>
 #include <walrus/walrus_metadata.h>
 #include <walrus/walrus_once.h>
 
+#include "base/clock.h"
 #include "format/file_header.h"
 #include "format/journal_frame.h"
 #include "format/line_run.h"
@@ -50,6 +52,27 @@ static void assert_line(const struct walrus_entry *entry, uint64_t line)
     assert_int_equal(walrus_entry_metadata(entry).length, 0);
 }
 
+/* A read with joined lines must give the same text and the same position as one without. Returns its items. */
+static size_t assert_joined(struct walrus_topic *topic, uint64_t first, size_t count, struct walrus_read_limits limits)
+{
+    struct walrus_position position = {.sequence = first};
+    struct walrus_entries entries = {};
+    OK(walrus_read_lines(topic, &position, &limits, &entries, &failure));
+    assert_int_equal(count_entries(&entries), count);
+    assert_int_equal(position.offset, text.starts[first + count]);
+    for (size_t i = 0; i + 1 < entries.count; i++) {
+        const struct walrus_entry *item = &entries.items[i];
+        assert_int_equal(item->offset, text.starts[item->sequence]);
+        assert_int_equal(item->offset + item->length + 1, text.starts[item[1].sequence]);
+        assert_memory_equal(item->data, text.bytes + item->offset, item->length);
+        assert_int_equal(walrus_entry_metadata(item).length, 0);
+    }
+    assert_line(&entries.items[entries.count - 1], first + count - 1);
+    const size_t item_count = entries.count;
+    walrus_entries_free(&entries);
+    return item_count;
+}
+
 /* Each read must return as many lines as its limits allow. */
 static void assert_lines(struct walrus_topic *topic, uint64_t first, uint64_t end, struct walrus_read_limits limits)
 {
@@ -63,6 +86,7 @@ static void assert_lines(struct walrus_topic *topic, uint64_t first, uint64_t en
             count++;
         OK(walrus_read_entries(topic, &position, &limits, &entries, &failure));
         assert_int_equal(entries.count, count);
+        (void)assert_joined(topic, line, count, limits);
         for (size_t i = 0; i < count; i++)
             assert_line(&entries.items[i], line++);
         assert_int_equal(position.offset, text.starts[line]);
@@ -309,6 +333,57 @@ static void test_numbered_lines_are_stored_once_through_a_crash(void **state)
 }
 
 /* Only the results for the first topic are text, so a state with a newline stays one entry. */
+/* Returns the number of items. */
+static size_t assert_taken_lines(struct walrus_cursor *cursor, uint64_t first, uint64_t count)
+{
+    const struct walrus_read_limits all = {.max_bytes = SIZE_MAX};
+    struct walrus_entries taken = {};
+    OK(walrus_cursor_take(cursor, &all, WALRUS_LINES, 0, &taken, &failure));
+    assert_int_equal(count_entries(&taken), count);
+    if (count > 0) {
+        assert_int_equal(taken.items[0].sequence, first);
+        assert_line(&taken.items[taken.count - 1], first + count - 1);
+    }
+    const size_t item_count = taken.count;
+    walrus_entries_free(&taken);
+    return item_count;
+}
+
+static void test_a_take_joins_lines_up_to_a_job_that_is_due_later(void **state)
+{
+    struct temp_log *temp = *state;
+    struct walrus_cursor *cursor = nullptr;
+    temp_log_open(temp);
+    struct walrus_topic *topic = line_topic(temp, "t");
+    OK(append_text(topic, 0, 200, 0));
+    append_job(topic, nullptr, clock_realtime_ns() + HOUR_NS);
+    OK(walrus_cursor_open(topic, nullptr, nullptr, &cursor, &failure));
+    assert_in_range(assert_taken_lines(cursor, 0, 200), 2, 10);
+    OK(walrus_cursor_give_back(cursor, 3, 197, &failure));
+    assert_in_range(assert_taken_lines(cursor, 3, 197), 2, 70);
+    (void)assert_taken_lines(cursor, 0, 0);
+    OK(walrus_cursor_close(cursor, &failure));
+    walrus_topic_close(topic);
+}
+
+static void test_a_rate_counts_joined_lines(void **state)
+{
+    struct temp_log *temp = *state;
+    const struct walrus_group_settings settings = {.limits = {.rate_entries = 200, .rate_period_ms = 36'000'000}};
+    struct walrus_cursor *cursor = nullptr;
+    temp_log_open(temp);
+    struct walrus_topic *topic = line_topic(temp, "t");
+    OK(append_text(topic, 0, 150, 0));
+    OK(walrus_group_configure(temp->log, nullptr, &settings, WALRUS_SET_RATE, &failure));
+    OK(walrus_cursor_open(topic, nullptr, nullptr, &cursor, &failure));
+    assert_in_range(assert_taken_lines(cursor, 0, 150), 2, 10);
+    OK(append_text(topic, 150, LINES, 0));
+    (void)assert_taken_lines(cursor, 150, 50);
+    (void)assert_taken_lines(cursor, 0, 0);
+    OK(walrus_cursor_close(cursor, &failure));
+    walrus_topic_close(topic);
+}
+
 static void test_results_as_text(void **state)
 {
     struct temp_log *temp = *state;
@@ -399,6 +474,8 @@ int main(void)
         LOG_TEST(test_refusals),
         cmocka_unit_test(test_bytes_of_a_run),
         cmocka_unit_test(test_a_run_has_few_lines),
+        LOG_TEST(test_a_take_joins_lines_up_to_a_job_that_is_due_later),
+        LOG_TEST(test_a_rate_counts_joined_lines),
         LOG_TEST(test_results_as_text),
     };
     make_text();

@@ -168,6 +168,7 @@ GUARDED = [
 
     # Reading one topic or namespace
     Guard("ENTRIES", "read", READ, topic=TOPIC, position=BEGINNING, limits=ONE_ENTRY),
+    Guard("LINES", "read", READ, topic=TOPIC, position=BEGINNING, limits=ONE_ENTRY),
     Guard("SKIP_DAMAGE", "read", READ, topic=TOPIC, position=BEGINNING),
     Guard("STREAM", "read", READ, topic=TOPIC, start=0, count=1),
     Guard("STREAM_AFTER", "read", READ, topic=TOPIC, start=0, count=1),

@@ -123,6 +123,24 @@ for how in strict at-least-once:500; do
     json "[e['sequence'] for e in o] == list(range($next + 1, 6000))"
 done
 
+# The same with plain lines, which travel as runs. With 16 bytes the file ends after a line, and with 17 inside one.
+for width in 15 16; do
+    seq -f "%0$width.0f" 20000 >"$tmp/plain"
+    for how in strict at-least-once:2000; do
+        expect 0 "$WALRUS" produce "plain-$width-$how" "$tmp/plain"
+        (
+            trap '' XFSZ
+            ulimit -f 100
+            exec "$WALRUS" consume --consistency $how "plain-$width-$how" >"$tmp/part" 2>"$tmp/err"
+        ) && fail "a full output gave 0"
+        head -c 102400 "$tmp/plain" | cmp - "$tmp/part" || fail "not the first bytes"
+        next=$((102400 / (width + 1) + 1))
+        [ "$how $width" != "strict 16" ] || next=$((next + 1))
+        expect 0 "$WALRUS" consume "plain-$width-$how"
+        tail -n +$next "$tmp/plain" | cmp - "$tmp/out" || fail "$how with $width digits does not go on at line $next"
+    done
+done
+
 # ---- SIGTERM while the reader is slow: entries are whole, here and there
 seq -f 'padding padding padding %.0f' 10000 >"$tmp/padded"
 expect 0 "$WALRUS" produce padded "$tmp/padded"
