@@ -9,6 +9,8 @@
 #include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <poll.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -228,9 +230,21 @@ int link_read(struct link *link, void *buffer, size_t size, uint64_t deadline_ms
     return run_all(link, TLS_READ, buffer, size, deadline_ms);
 }
 
+static void set_cork(const struct link *link, int is_corked)
+{
+    (void)setsockopt(link->fd, IPPROTO_TCP, TCP_CORK, &is_corked, sizeof is_corked);
+}
+
+/* TLS sends each record by itself. With the cork they share packets, and the receiver's wake-ups. */
 int link_write(struct link *link, const void *bytes, size_t size, uint64_t deadline_ms)
 {
-    return run_all(link, TLS_WRITE, (uint8_t *)bytes, size, deadline_ms);
+    const bool has_records = link->tls != NULL && size > 2 * TLS_RECORD_BYTES;
+    if (has_records)
+        set_cork(link, true);
+    const int status = run_all(link, TLS_WRITE, (uint8_t *)bytes, size, deadline_ms);
+    if (has_records)
+        set_cork(link, false);
+    return status;
 }
 
 int link_read_frame(struct link *link, struct buffer *frame, size_t size_max, uint64_t deadline_ms)

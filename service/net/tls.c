@@ -122,6 +122,7 @@ enum walrus_code tls_key_create_client(const char *identity, const uint8_t *secr
     SSL_CTX_set_psk_server_callback(context, as_server);
     SSL_CTX_set_num_tickets(context, 0);
     SSL_CTX_set_read_ahead(context, 1);
+    SSL_CTX_set_default_read_buffer_len(context, 8 * TLS_RECORD_BYTES);
     SSL_CTX_set_mode(context, SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
     SSL_CTX_set_options(context, SSL_OP_IGNORE_UNEXPECTED_EOF);
     *key = made;

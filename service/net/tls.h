@@ -16,6 +16,8 @@
 struct link_key;
 struct ssl_st;
 
+constexpr size_t TLS_RECORD_BYTES = 16384; /* the most that one step writes or reads */
+
 enum tls_step { TLS_HANDSHAKE, TLS_READ, TLS_WRITE };
 
 enum walrus_code tls_key_create(const void *secret, size_t size, struct link_key **key, struct walrus_error *error);

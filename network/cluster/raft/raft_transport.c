@@ -9,6 +9,7 @@
 #include <utlist.h>
 
 #include "service/base/clock.h"
+#include "service/net/tls.h"
 
 #define PUMP_BYTES ((size_t)256 << 10)
 
@@ -26,12 +27,24 @@ struct stream {
     atomic_bool ended;
 };
 
+/* A read gives one record of TLS. Passing on all that have arrived saves the loop a wake-up for each. */
+static int read_arrived(struct link *from, uint8_t *buffer, size_t *length)
+{
+    int status = link_read_some(from, buffer, PUMP_BYTES, length, LINK_NEVER);
+    for (size_t got = *length; status == 0 && got == TLS_RECORD_BYTES && *length < PUMP_BYTES; *length += got) {
+        got = 0;
+        status = link_read_some(from, buffer + *length, PUMP_BYTES - *length, &got, 0);
+    }
+    return status == ETIMEDOUT && *length > 0 ? 0 : status;
+}
+
 static void pump(struct link *from, struct link *to)
 {
     uint8_t *buffer = malloc(PUMP_BYTES);
-    size_t got = 0;
-    while (buffer != NULL && link_read_some(from, buffer, PUMP_BYTES, &got, LINK_NEVER) == 0 &&
-           link_write(to, buffer, got, monotonic_ms() + 2 * (uint64_t)PEER_TIMEOUT_MS) == 0) {
+    size_t length = 0;
+    while (buffer != NULL && read_arrived(from, buffer, &length) == 0 &&
+           link_write(to, buffer, length, monotonic_ms() + 2 * (uint64_t)PEER_TIMEOUT_MS) == 0) {
+        length = 0;
     }
     free(buffer);
 }
