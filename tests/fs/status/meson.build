@@ -9,6 +9,9 @@ if microhttpd.found() and get_option('tools')
   if have_cluster and have_kafka
     status_tests += {'status page of set-ups in Chromium': ['page_setups.py', ['Damage', 'Servers'], ['plain', 'slow']]}
   endif
+  if with_network
+    status_tests += {'status of a copy whose link drops packets': ['dropped_link.py', 'DroppedLink', ['plain', 'slow']]}
+  endif
   if curses.found()
     status_tests += {'queues in top': ['reports.py', 'Top', 'programs']}
   endif
