@@ -95,7 +95,7 @@ class Page(Viewer, StagedTest):
         self.add_lonely_queues(31)
         self.visit()
         self.browser.await_text("#all-notes", "Show 11 more")
-        self.browser.resize(360, 800)
+        self.browser.resize(320, 800)
         self.browser.await_text("#all-notes", "Show 28 more")
         self.assertLess(self.browser.value("document.querySelector('#find').getBoundingClientRect().bottom"), 1200)
         self.browser.value("document.querySelector('#all-notes').focus()")
