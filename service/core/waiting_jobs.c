@@ -12,6 +12,8 @@
 #define LOOK_STEPS 256U   /* for walrus_job_filter.limit, because every report pays for the look */
 #define LATER_STEPS 4096U /* a look that ends at the first ready job is seldom long */
 
+constexpr unsigned FOREIGN_LOOKS = 16; /* of LATER_STEPS each, while they meet only the jobs of other groups */
+
 struct letter_count {
     uint64_t jobs; /* that the group "default" has not finished */
     bool has_default_cursor;
@@ -60,23 +62,32 @@ uint64_t waiting_letters(struct walrus_topic *topic, const struct walrus_topic_i
 }
 
 struct first_jobs {
-    uint64_t later; /* before the first one that is ready */
+    uint64_t count; /* before the first one that is ready */
+    uint64_t later; /* among those */
     bool has_ready;
+    bool are_all; /* the group has no further job */
 };
 
 static int note_first_job(const struct walrus_job *job, void *context)
 {
     struct first_jobs *first = context;
     first->has_ready = job->state == WALRUS_JOB_READY;
-    first->later += !first->has_ready;
+    first->count += !first->has_ready;
+    first->later += job->state == WALRUS_JOB_LATER;
     return first->has_ready;
 }
 
 static struct first_jobs find_first_jobs(struct walrus_topic *topic, const char *group)
 {
-    const struct walrus_job_filter filter = {.limit = LATER_STEPS, .states = WALRUS_JOB_READY | WALRUS_JOB_LATER};
+    struct walrus_job_filter filter = {.limit = LATER_STEPS};
     struct first_jobs first = {0};
-    (void)walrus_jobs_list(topic, group, &filter, note_first_job, &first, NULL, NULL);
+    for (unsigned i = 0; i < FOREIGN_LOOKS && !first.has_ready && !first.are_all && first.count == 0; i++) {
+        uint64_t next = 0;
+        if (walrus_jobs_list(topic, group, &filter, note_first_job, &first, &next, nullptr) != WALRUS_OK)
+            break;
+        first.are_all = !first.has_ready && next == WALRUS_NO_JOB;
+        filter.from = next;
+    }
     return first;
 }
 
@@ -125,19 +136,42 @@ static void describe_copy(struct walrus_topic *topic, struct service_cursor_repo
         report->activity.quiet_ns = now_ns - MIN(report->cursor.checkpointed_ns, now_ns);
 }
 
+/* A group passes the jobs that were redriven to another one only when it reads. Sizes are taken to be equal. */
+static void drop_foreign_jobs(struct service_cursor_report *report, uint64_t own_count)
+{
+    report->cursor.lag_bytes = report->cursor.lag_bytes / report->cursor.lag_entries * own_count;
+    report->cursor.lag_entries = own_count;
+    report->queue.waiting_again = MIN(report->queue.waiting_again, own_count);
+    if (own_count == 0)
+        report->backlog = (struct walrus_backlog_info){};
+}
+
+static bool has_failed_pipe(struct walrus_topic *topic, const char *group)
+{
+    struct walrus_offset offset;
+
+    return walrus_offset_find(topic, group, &offset, nullptr) == WALRUS_OK &&
+           strcmp(offset.text, PIPE_FAILED_TEXT) == 0;
+}
+
 void waiting_complete_report(struct walrus_topic *topic, struct service_cursor_report *report)
 {
     const char *group = report->cursor.group;
+    const bool is_copy = strncmp(group, "copy:", strlen("copy:")) == 0;
     struct walrus_topic_info info;
     if (report->cursor.lag_entries > 0 && report->activity.workers == 0 && !report->activity.has_kafka_members) {
-        const uint64_t later = find_first_jobs(topic, group).later;
-        const uint64_t unreached = later - MIN(report->schedule.due_later, later);
+        const struct first_jobs first = find_first_jobs(topic, group);
+        const uint64_t unreached = first.later - MIN(report->schedule.due_later, first.later);
         report->schedule.due_later += unreached;
         report->backlog.delayed_entries += unreached;
+        /* A copy takes every entry. */
+        if (first.are_all && first.count < report->cursor.lag_entries && !is_copy && !report->cursor.damaged)
+            drop_foreign_jobs(report, first.count);
         report->has_letters = strcmp(group, "default") == 0 && walrus_topic_has_dead_letters(topic) &&
                               walrus_topic_info(topic, &info, NULL) == WALRUS_OK && waiting_letters(topic, &info) > 0;
+        report->activity.has_just_failed |= has_failed_pipe(topic, group);
     }
     report->ready_ns = find_ready_ns(topic, report);
-    if (strncmp(group, "copy:", strlen("copy:")) == 0)
+    if (is_copy)
         describe_copy(topic, report);
 }

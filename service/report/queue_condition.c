@@ -218,9 +218,9 @@ static void explain_failing(struct buffer *text, const struct service_cursor_rep
         buffer_printf(text, "%" PRIu32 " of the last %" PRIu32 " attempts have failed",
                       report->activity.recent_failures, report->activity.recent_answers);
     else if (queue_kind_of(report) == QUEUE_OF_PIPE)
-        buffer_printf(text, "the pipe's command has failed; read its messages, correct it, and restart the pipe");
+        buffer_printf(text, "the pipe has failed or was refused; read its messages, correct it, and start it again");
     else
-        buffer_printf(text, "the last job has failed; read the messages of its pipe or worker, and restart that");
+        buffer_printf(text, "its pipe or worker has failed; read that program's messages, correct it, and start it again");
 }
 
 /* No text suggests `walrus consume`, because by itself that takes the jobs and only prints them. */

@@ -11,6 +11,8 @@
 #include "service/consumer/topic_users.h"
 #include "tools/consume/consume_jobs.h"
 
+constexpr int BUSY_TRIES = 40;
+
 /* Some back ends reach a deleted topic only through a handle that was opened since. True if that explains an error. */
 static bool give_up_deleted(struct consume *consume)
 {
@@ -131,7 +133,11 @@ static int open_cursor(struct consume *consume, const struct topic_part *part)
                          consume->topic->name);
     if (check_worker(consume) != CLI_OK)
         return CLI_USAGE;
-    if (consumer_open(&config, &consume->lane->consumer, &error) != WALRUS_OK)
+    enum walrus_code code = consumer_open(&config, &consume->lane->consumer, &error);
+    /* Another copy of a pipe keeps the group busy for a moment while it stores its outcome. */
+    for (int i = 0; code == WALRUS_E_BUSY && consume->pipe != nullptr && i < BUSY_TRIES && out_idle(&std_out, 50); i++)
+        code = consumer_open(&config, &consume->lane->consumer, &error);
+    if (code != WALRUS_OK)
         return fail_open(consume, &error);
     consume->is_turned_away = false;
     if (consume->lane->topic_id != info.id)

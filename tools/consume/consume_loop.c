@@ -521,6 +521,8 @@ int consume_log(struct consume *consume)
     consume->sleep.wake_fd = has_runners ? consume->worker.ended_fd : eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     while (status == CLI_OK && consume->look.log != NULL) {
         status = consume_topics(consume);
+        if (consume->pipe != nullptr)
+            consume->pipe->end(consume, status);
         if (status == CLI_NOTHING && !consume->follow)
             note_pause(consume);
         bool has_lost_daemon = service_is_cut_off(consume->look.log) && consume->follow && consume->printing.count > 0;

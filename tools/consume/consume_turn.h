@@ -77,6 +77,7 @@ struct consume_hooks {
     uint32_t (*batch_entries)(struct consume *consume);                            /* for the lane's take */
     /* The lane has taken entries. It runs the command, and settles them or gives them back. */
     enum walrus_code (*run)(struct consume *consume, struct job_origin *origin, struct walrus_error *error);
+    void (*end)(struct consume *consume, int status); /* before the log is closed; also if `begin` has failed */
 };
 
 struct consume {

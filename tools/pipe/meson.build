@@ -7,6 +7,7 @@ tool_sources += files(
   'pipe_group.c',
   'pipe_hooks.c',
   'pipe_kept.c',
+  'pipe_outcome.c',
   'pipe_piece.c',
   'pipe_record.c',
   'pipe_record_text.c',

@@ -7,6 +7,7 @@
 #include "service/core/request.h"
 #include "tools/pipe/pipe_batch.h"
 #include "tools/pipe/pipe_group.h"
+#include "tools/pipe/pipe_outcome.h"
 #include "tools/pipe/pipe_record.h"
 #include "tools/pipe/pipe_state.h"
 #include "tools/pipe/pipe_tick.h"
@@ -118,4 +119,5 @@ const struct consume_hooks pipe_hooks = {
     .idle = idle,
     .batch_entries = batch_entries,
     .run = run,
+    .end = pipe_outcome_store,
 };

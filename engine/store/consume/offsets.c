@@ -250,6 +250,16 @@ static enum walrus_code sync_notes(struct committing *committing, struct walrus_
     return cancel_unsafe_moves(committing, error);
 }
 
+/* A pipe that has failed commits only a text. That must not make its group Kafka's, which would forbid a rotation. */
+static bool counts_as_use(const struct committing *committing)
+{
+    for (size_t i = 0; i < committing->count; i++) {
+        if (committing->moves[i].commit->offset >= 0)
+            return true;
+    }
+    return committing->count == 0 || committing->group->is_temporary;
+}
+
 static enum walrus_code move_all(struct committing *committing, struct walrus_error *error)
 {
     struct walrus_log *log = committing->log;
@@ -259,7 +269,8 @@ static enum walrus_code move_all(struct committing *committing, struct walrus_er
     for (size_t i = 0; code == WALRUS_OK && i < committing->count; i++)
         code = prepare(committing, &moves[i], error);
     if (code == WALRUS_OK) {
-        brokers_note_commit(log, committing->group);
+        if (counts_as_use(committing))
+            brokers_note_commit(log, committing->group);
         code = sync_notes(committing, error);
     }
     for (size_t i = 0; code == WALRUS_OK && i < committing->count; i++) {

@@ -1,11 +1,15 @@
 #!/usr/bin/env python3
 """What the daemon tells the status page of pipes, copies, new queues and searches. page*.py look at it in a browser."""
+import os
 import re
+import subprocess
 import urllib.parse
 
 from advice import DOCS, advised_by_alerts, paste
 from staged import SECRET, StagedTest
+from support.checks import wait_until
 from support.plain_mount import run_mount_tests
+from support.programs import WALRUS
 
 
 class Decisions(StagedTest):
@@ -14,6 +18,15 @@ class Decisions(StagedTest):
             return {queue["topic"]: queue["condition"] for queue in log["queues"]["found"]["rows"]}
         return self.await_log(lambda log: of(log) == conditions)
 
+    def conditions(self):
+        """At this moment, while the page's report may be older."""
+        return {topic["topic"]: group["condition"]
+                for topic in self.objects("topic", "ls") for group in topic["groups"]}
+
+    def remount(self):
+        self.succeed("umount", "mnt")
+        self.mount("-o", f"metrics=127.0.0.1:{self.port}")
+
     def test_failed_pipes(self):
         self.fail_pipe("web", "errors")
         self.fail_pipe("app", "out", "-g", "own")
@@ -21,9 +34,91 @@ class Decisions(StagedTest):
         self.fill("split/1", 1)
         self.fill("split/0", 1)
         self.assertEqual(self.walrus("pipe", "--each-line", "split", "whole", "false").returncode, 69)
-        for problem in self.problems(self.await_conditions(web="failing", app="failing", split="failing")):
-            self.assertRegex(problem["reason"], "has failed; .*pipe.*restart|restart the pipe")
-            self.assertRegex(paste(problem["command"], self.command), f"bad|{SECRET}")
+        for step in self.restart, self.remount, lambda: None:
+            self.assertEqual(set(self.conditions().values()), {"failing"})
+            for problem in self.problems(self.await_conditions(web="failing", app="failing", split="failing")):
+                self.assertRegex(problem["reason"], "pipe.* has failed.*correct it")
+                self.assertRegex(paste(problem["command"], self.command), f"bad|{SECRET}")
+            step()
+        self.succeed("pipe", "web", "errors", "cat")
+        self.assertEqual((self.mnt / "errors").read_text(), "good\nbad\ngood\n")
+        self.succeed("cursor", "set", "-g", "own", "app", "2")
+        self.fill("web", 1)
+        self.await_conditions(web="no workers", app="no workers", split="failing")
+
+    def test_the_input_of_a_failed_pipe_can_be_rotated(self):
+        self.fail_pipe("web", "errors", "-g", "own")
+        (self.mnt / "web").rename(self.mnt / "web.1")
+        self.fail_pipe("web", "errors", "-g", "own")
+        self.assertEqual(self.conditions(), {"web": "failing", "web.1": "failing"})
+        self.succeed("pipe", "-g", "own", "web", "errors", "cat")
+        self.assertEqual((self.mnt / "errors").read_text(), "good\nbad\ngood\n" * 2)
+
+    def test_a_pipe_that_cannot_start(self):
+        commands = {"missing": (["--changed", "--each-line"], "no-such-command"), "unproved": (["--changed"], "sort"),
+                    "changed": ([], "cat"), "named": (["-g", "own"], "sort")}
+        for topic, (options, command) in commands.items():
+            self.fill(topic, 1)
+            self.succeed("pipe", *(options if "-g" in options else []), topic, f"{topic}-out", "tr", "s", "S")
+            self.fill(topic, 2)
+            self.assertNotEqual(self.walrus("pipe", *options, topic, f"{topic}-out", command).returncode, 0)
+        self.assertEqual(self.conditions(), dict.fromkeys(commands, "failing"))
+        for topic, (options, _) in commands.items():
+            self.succeed("pipe", "--changed", *options, topic, f"{topic}-out", "tr", "s", "S")
+            self.assertEqual((self.mnt / f"{topic}-out").read_text(), f"{SECRET.replace('s', 'S')}\n" * 3)
+
+    def test_a_good_run_without_lines_ends_the_failure(self):
+        self.fill("web", 1)
+        self.succeed("pipe", "web", "out", "cat")
+        self.assertEqual(self.walrus("pipe", "web", "out", "sort").returncode, 64)
+        self.succeed("pipe", "web", "out", "cat")
+        self.fill("web", 1)
+        self.assertEqual(self.conditions(), {"web": "no workers"})
+
+    def test_a_refused_pipe_blames_no_other_group(self):
+        self.fill("jobs", 2)
+        self.succeed("group", "create", "mailers", "--max-running", "1")
+        self.succeed("consume", "-g", "mailers", "-n", "1", "jobs")
+        for options in ["-g", "mailers"], []:
+            self.assertEqual(self.walrus("pipe", *options, "jobs", "out", "sort").returncode, 64)
+        self.assertEqual(self.conditions(), {"jobs": "no workers"})
+        self.assertNotIn("pipe:", self.succeed("group", "ls"))
+
+    def test_a_pipe_that_waits_for_a_good_line_fails_after_a_restart_too(self):
+        self.fill("web", 3)
+        self.spawn(WALRUS, "pipe", "--follow", "--each-line", "--dead-letter", "dead", "web", "errors", "false",
+                   stderr=subprocess.DEVNULL)
+        self.await_conditions(web="failing")
+        self.restart()
+        wait_until(lambda: self.objects("topic", "info", "web")[0]["groups"][0]["workers"] == 1, "the pipe is back")
+        self.await_conditions(web="failing")
+
+    def test_a_redrive_is_no_job_of_other_groups(self):
+        def queues():
+            return {group["group"]: (group["condition"], group["lag"])
+                    for group in self.objects("topic", "info", "jobs")[0]["groups"]}
+        self.fill("jobs", 1)
+        for group in "mail", "audit", "slow":
+            self.succeed("group", "create", group)
+        self.succeed("consume", "-g", "mail", "--dead-letter", "failed", "--exec", "false", "jobs")
+        self.succeed("consume", "-g", "audit", "jobs")
+        queue = os.open(self.mnt / ".work/@slow/jobs", os.O_RDWR)
+        os.read(queue, 100)
+        os.write(queue, b"snooze 1h\n")
+        os.close(queue)
+        self.succeed("job", "redrive", "--all", "failed")
+        self.assertEqual(queues(), {"mail": ("no workers", 1), "audit": ("idle", 0), "slow": ("waiting", 1)})
+        self.assertEqual([problem["group"] for problem in self.problems(self.await_log(self.problems))], ["mail"])
+        self.fill("jobs", 1)
+        self.assertEqual({condition for condition, _ in queues().values()}, {"no workers"})
+
+    def test_a_redrive_of_more_than_one_look(self):
+        (self.mnt / "jobs").write_text(f"{'x' * 100_000}\n" * 100)
+        self.succeed("group", "create", "audit")
+        self.succeed("consume", "-g", "audit", "jobs")
+        self.succeed("consume", "-g", "default", "--dead-letter", "failed", "--exec", "false", "jobs")
+        self.succeed("job", "redrive", "--all", "failed")
+        self.assertEqual([group["lag"] for group in self.objects("topic", "info", "jobs")[0]["groups"]], [0, 100])
 
     def test_a_copy_has_a_lag_and_needs_no_worker(self):
         copy = self.start_copy("app")

@@ -229,7 +229,7 @@ class Top(StagedTest):
         self.shows(r" 7 .* (working|stuck) copy:hub +app$")
         self.tmux("send-keys", "-l", "/übunü")
         self.tmux("send-keys", "BSpace", "Enter", "Down", "Down", "Enter")
-        self.shows(r"^failing: the pipe's command has failed; .* restart the pipe$")
+        self.shows(r"^failing: the pipe has failed .* correct it, and start it again$")
         command = re.search(r"(?s)\ntry: (.*?)\n\n", self.tmux("capture-pane", "-p"))[1].replace("\n", "")
         self.assertIn("bad", paste(command, self.command))
 
