@@ -23,6 +23,9 @@
 #include "service/jobs/job_steer.h"
 #include "service/parse/job_answer.h"
 
+/* A quicker take has not waited for a sync, as few first deliveries do. */
+constexpr uint64_t SYNC_NS_MIN = 100'000;
+
 /* ---- the opener ---- */
 
 /* The file's state. */
@@ -247,9 +250,11 @@ enum walrus_code held_entries_take(struct fs *fs, struct open_file *file, size_t
         .batch_entries = worker_options_batch(file),
         .batch_bytes = room_bytes,
     };
+    const uint64_t began_ns = monotonic_ns();
     enum walrus_code code = consumer_take_by_rules(file->consuming->consumer, &source, &rules, entries, &tally, error);
     file->consuming->is_known_worker |= code == WALRUS_OK;
-    file->consuming->take_waited = service_lookups_wait(fs->log) || rules.settings.max_deliveries > 0;
+    file->consuming->take_waited = 
+        service_lookups_wait(fs->log) || (rules.settings.max_deliveries > 0 && monotonic_ns() - began_ns >= SYNC_NS_MIN);
     expect_answer(file, code == WALRUS_OK && entries->count > 0 ? rules.settings.job_timeout_ms : 0);
     note_moved(fs, file, &rules, tally.dead_letters);
     if (code == WALRUS_E_NOT_TOPIC || code == WALRUS_E_NOT_NAMESPACE) {

@@ -231,7 +231,10 @@ static bool is_at_hand_locked(struct group_cursor *cursor, const struct walrus_r
                               const struct take_terms *terms)
 {
     if (limits->max_entries != 1 || group_cursor_again_locked(cursor) || schedule_needs_search_locked(cursor) ||
-        group_is_paused(cursor->group) || cursor->ahead_next >= cursor->ahead.count)
+        group_is_paused(cursor->group))
+        return false;
+    cursor_read_fresh_locked(cursor);
+    if (cursor->ahead_next >= cursor->ahead.count)
         return false;
     const bool stores_counts = terms->as_jobs || atomic_load(&cursor->group->backoff_ms) != 0;
     if (stores_counts && !queue_file_is_at_hand(&log_groups(cursor->topic->log)->queue))

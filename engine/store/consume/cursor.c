@@ -29,6 +29,8 @@
 
 /* Single reads are served from memory that one larger read filled. */
 #define READ_AHEAD_BYTES (64u << 10)
+/* The end of a topic that has grown within this time is in the page cache. */
+#define FRESH_NS 1000000000u
 /* A larger entry is not kept in a window, because each cursor keeps that memory. */
 #define NEXT_BYTES_MAX (1u << 20)
 /* So many entries that wait to be handed out again are worth reading ahead. */
@@ -128,6 +130,38 @@ static enum walrus_code read_completely(struct group_cursor *cursor, const struc
     return code;
 }
 
+static enum walrus_code read_ahead(struct group_cursor *cursor, struct walrus_error *error)
+{
+    struct walrus_read_limits more = {.max_bytes = READ_AHEAD_BYTES};
+    struct walrus_position behind = cursor->claims.position;
+    cursor->ahead_next = 0;
+    enum walrus_code code = topic_read_entries(cursor->topic, &behind, &more, &cursor->ahead, error);
+    if (code != WALRUS_OK) {
+        cursor->ahead.count = 0;
+        return code;
+    }
+    /* The hints of the far end are of use once the entries in between are handed out. */
+    cursor->claims.position.hint_block = behind.hint_block;
+    cursor->claims.position.hint_place = behind.hint_place;
+    cursor->claims.position.hint_sequence = behind.hint_sequence;
+    return WALRUS_OK;
+}
+
+void cursor_read_fresh_locked(struct group_cursor *cursor)
+{
+    struct walrus_topic *topic = cursor->topic;
+    const struct walrus_position *position = &cursor->claims.position;
+    /* Without a hint, the read would have to search the block. */
+    if (cursor->ahead_next < cursor->ahead.count || position->hint_place == 0 || position->hint_sequence != position->sequence)
+        return;
+    pthread_mutex_lock(&topic->lock);
+    const struct topic_end_of_stream end = topic->visible;
+    pthread_mutex_unlock(&topic->lock);
+    if (end.sequence > position->sequence && end.offset - position->offset <= READ_AHEAD_BYTES &&
+        clock_realtime_ns() - end.time_ns < FRESH_NS)
+        (void)read_ahead(cursor, nullptr); /* the call that may wait meets the failure again */
+}
+
 /* The next new entries, and where the cursor stands behind them. */
 static enum walrus_code fetch_new(struct group_cursor *cursor, const struct walrus_read_limits *limits,
                                   struct walrus_entries *entries, struct cursor_run *run, struct walrus_error *error)
@@ -140,19 +174,10 @@ static enum walrus_code fetch_new(struct group_cursor *cursor, const struct walr
         ahead = false;
     }
     if (!ahead && is_small(cursor, limits)) {
-        struct walrus_read_limits more = {.max_bytes = READ_AHEAD_BYTES};
-        struct walrus_position behind = cursor->claims.position;
-        cursor->ahead_next = 0;
-        enum walrus_code code = topic_read_entries(cursor->topic, &behind, &more, &cursor->ahead, error);
-        if (code != WALRUS_OK) {
-            cursor->ahead.count = 0;
+        enum walrus_code code = read_ahead(cursor, error);
+        if (code != WALRUS_OK)
             return code;
-        }
         ahead = cursor->ahead.count > 0;
-        /* The hints of the far end are of use once the entries in between are handed out. */
-        cursor->claims.position.hint_block = behind.hint_block;
-        cursor->claims.position.hint_place = behind.hint_place;
-        cursor->claims.position.hint_sequence = behind.hint_sequence;
     }
     run->after = cursor->claims.position;
     if (ahead)

@@ -43,6 +43,9 @@ enum walrus_code cursor_fetch_locked(struct group_cursor *cursor, const struct w
                                      struct walrus_entries *entries, struct cursor_run *run,
                                      struct walrus_error *error);
 
+/* Fills the empty read-ahead if the next entries were just appended, so that no disk is needed. Needs the lock. */
+void cursor_read_fresh_locked(struct group_cursor *cursor);
+
 /*
  * After a fetch that succeeded. True: its search is unfinished, so the call must start again; others have had the lock
  * meanwhile. A replica ends the call instead, and a call that may not wait fails. Needs the lock.
