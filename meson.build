@@ -22,6 +22,11 @@ if get_option('optimization') == '3' and get_option('b_sanitize') == 'none' and 
   add_project_link_arguments('-fhardened', '-Wno-hardened', language: 'c')
 endif
 
+# Static libraries are position-independent. Without this option, no function of theirs could be inlined into its neighbors.
+if get_option('optimization') not in ['0', '1']
+  add_project_arguments('-fno-semantic-interposition', language: 'c')
+endif
+
 if get_option('fuzz')
   add_project_arguments('-fsanitize=fuzzer-no-link', language: 'c')
 endif

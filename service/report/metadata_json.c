@@ -9,72 +9,84 @@
 
 #define PART_BYTES ((size_t)192 << 10) /* divisible by 3, for base64 */
 
-static bool set(json_t *object, const char *member, json_t *value)
+static inline void add_literal(struct buffer *text, const char *literal)
 {
-    return json_object_set_new_nocheck(object, member, value) == 0;
+    buffer_append(text, literal, strlen(literal));
 }
 
-static bool add_header(json_t *object, const struct walrus_field *field)
+/* `start` is the text up to the end of the member's name, which gets "_base64" if the bytes are not UTF-8. */
+static void add_bytes(struct buffer *text, const char *start, struct walrus_slice bytes)
 {
-    if (json_object_get(object, "headers") == NULL && !set(object, "headers", json_array()))
-        return false;
-    json_t *header = json_object();
-    if (json_array_append_new(json_object_get(object, "headers"), header) != 0 ||
-        !json_set_bytes(header, "key", "key_base64", field->name.data, field->name.length))
-        return false;
-    return field->value.data != NULL
-               ? json_set_bytes(header, "value", "value_base64", field->value.data, field->value.length)
-               : set(header, "value", json_null());
+    const bool is_text = utf8_is_valid(bytes.data, bytes.length);
+    add_literal(text, start);
+    add_literal(text, is_text ? "\":\"" : "_base64\":\"");
+    (is_text ? json_add_escaped : json_add_base64)(text, bytes.data, bytes.length);
+    add_literal(text, "\"");
 }
 
-static bool set_field(json_t *object, const struct walrus_field *field)
-{
-    char time[TIME_TEXT_MAX];
-    switch (field->kind) {
-    case WALRUS_FIELD_KEY:
-        return json_set_bytes(object, "key", "key_base64", field->value.data, field->value.length);
-    case WALRUS_FIELD_HEADER:
-        return add_header(object, field);
-    case WALRUS_FIELD_PRODUCER_TIME:
-        return set(object, "producer_time", json_string(time_text(field->time_ns, time))) &&
-               set(object, "producer_time_ns", json_u64(field->time_ns));
-    case WALRUS_FIELD_NULL:
-        return set(object, "null", json_true());
-    }
-    return true;
-}
-
-bool json_set_metadata(json_t *object, struct walrus_slice metadata)
+static void add_headers(struct buffer *text, struct walrus_slice metadata)
 {
     struct walrus_field field;
-    while (walrus_metadata_next(&metadata, &field)) {
-        if (!set_field(object, &field))
-            return false;
+    for (const char *start = ",\"headers\":[{\"key"; walrus_metadata_next(&metadata, &field);) {
+        if (field.kind != WALRUS_FIELD_HEADER)
+            continue;
+        add_bytes(text, start, field.name);
+        if (field.value.data != nullptr)
+            add_bytes(text, ",\"value", field.value);
+        else
+            add_literal(text, ",\"value\":null");
+        start = "},{\"key";
     }
-    return true;
+    add_literal(text, "}]");
+}
+
+/* Of several keys or times, the last one counts. */
+static void add_kind(struct buffer *text, struct walrus_slice metadata, enum walrus_field_kind kind)
+{
+    struct walrus_field field = {};
+    if (kind == WALRUS_FIELD_HEADER) {
+        add_headers(text, metadata);
+    } else if (kind == WALRUS_FIELD_NULL) {
+        add_literal(text, ",\"null\":true");
+    } else if (kind == WALRUS_FIELD_KEY && walrus_metadata_find(metadata, kind, nullptr, &field)) {
+        add_bytes(text, ",\"key", field.value);
+    } else if (kind == WALRUS_FIELD_PRODUCER_TIME && walrus_metadata_find(metadata, kind, nullptr, &field)) {
+        add_literal(text, ",\"producer_time\":\"");
+        time_text_add(text, field.time_ns);
+        add_literal(text, "\",\"producer_time_ns\":");
+        if (field.time_ns <= INT64_MAX)
+            buffer_add_number(text, field.time_ns);
+        else
+            add_literal(text, "null");
+    }
 }
 
 void json_add_metadata(struct buffer *text, struct walrus_slice metadata)
 {
-    if (metadata.length == 0 || text->failed)
-        return;
-    size_t start = text->length;
-    json_t *object = json_object();
-    text->failed = object == NULL || !json_set_metadata(object, metadata);
-    if (text->failed || json_object_size(object) == 0) {
-        json_decref(object);
-        return;
-    }
-    json_add(text, object);
-    if (!text->failed) { /* {members} becomes ,members */
-        text->chars[start] = ',';
-        text->length--;
+    struct walrus_field field;
+    uint64_t added_kinds = 0;
+    for (struct walrus_slice rest = metadata; walrus_metadata_next(&rest, &field);) {
+        const uint64_t bit = field.kind < 64 ? UINT64_C(1) << field.kind : 0;
+        if ((added_kinds & bit) == 0)
+            add_kind(text, metadata, field.kind);
+        added_kinds |= bit;
     }
 }
 
-static inline void add_literal(struct buffer *text, const char *literal)
+bool json_set_metadata(json_t *object, struct walrus_slice metadata)
 {
-    buffer_append(text, literal, strlen(literal));
+    struct buffer text = {};
+    if (metadata.length == 0)
+        return true;
+    json_add_metadata(&text, metadata);
+    if (text.length == 0)
+        return !text.failed;
+    text.chars[0] = '{'; /* in place of the first comma */
+    add_literal(&text, "}");
+    const bool is_set =
+        !text.failed && json_object_update_new(object, json_loadb(text.chars, text.length, JSON_ALLOW_NUL, nullptr)) == 0;
+    buffer_free(&text);
+    return is_set;
 }
 
 void json_begin_entry(struct buffer *text, const struct walrus_entry *entry, bool has_date)

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <string.h>
 #include <sys/ioctl.h>
+#include <sys/param.h>
 
 #include "service/base/clock.h"
 #include "service/base/escape.h"
@@ -60,7 +61,7 @@ static void add_part(struct buffer *text, const char *before, struct walrus_slic
 {
     if (part.length == 0)
         return;
-    buffer_printf(text, "%s", before);
+    buffer_append(text, before, strlen(before));
     escape_add(text, part.data, part.length);
 }
 
@@ -117,7 +118,7 @@ static void add_cell_text(struct buffer *text, enum job_column column, const str
         add_part(text, "", job->key);
         break;
     case JOB_COLUMN_STATE:
-        buffer_printf(text, "%s", job_state_name(job->state));
+        buffer_append(text, job_state_name(job->state), strlen(job_state_name(job->state)));
         break;
     case JOB_COLUMN_DELIVERIES:
         buffer_add_number(text, job->deliveries);
@@ -130,7 +131,7 @@ static void add_cell_text(struct buffer *text, enum job_column column, const str
         return;
     }
     if (text->length == 0)
-        buffer_printf(text, EMPTY_CELL);
+        buffer_append(text, EMPTY_CELL, strlen(EMPTY_CELL));
 }
 
 /* ---- layout ------------------------------------------------------------------------------------------------------ */
@@ -227,6 +228,12 @@ static size_t print_cut(const char *text, size_t limit)
     return limit;
 }
 
+static void print_spaces(size_t count)
+{
+    while (count-- > 0)
+        out_write(&std_out, " ", 1);
+}
+
 static void print_row(const struct job_table *table, const struct layout *layout, const char *const *cells)
 {
     for (enum job_column column = 0; column < JOB_COLUMN_PAYLOAD; column++) {
@@ -235,12 +242,16 @@ static void print_row(const struct job_table *table, const struct layout *layout
         if (!is_in_row(table, layout, column))
             continue;
         if (columns[column].is_number) {
-            out_printf(&std_out, "%*s" GAP, (int)width, cells[column]);
-        } else {
-            size_t printed = print_cut(cells[column], layout->limits[column]);
+            const size_t length = strlen(cells[column]);
 
-            out_printf(&std_out, "%*s" GAP, printed < width ? (int)(width - printed) : 0, "");
+            print_spaces(width - MIN(length, width));
+            out_write(&std_out, cells[column], length);
+        } else {
+            const size_t printed = print_cut(cells[column], layout->limits[column]);
+
+            print_spaces(width - MIN(printed, width));
         }
+        out_write(&std_out, GAP, strlen(GAP));
     }
     (void)print_cut(cells[JOB_COLUMN_PAYLOAD], layout->limits[JOB_COLUMN_PAYLOAD]);
     out_text(&std_out, "\n");

@@ -16,6 +16,7 @@
 #define SERVED_POLL_MS 50 /* for what no watch reports, such as a rotation */
 #define OPEN_MAX 2048U    /* a daemon limits the handles of a client; further topics are opened for each look */
 #define ALONE_POLL_MS 500
+#define UNCHANGED_POLL_MS 100 /* while look_is_same() can tell, which keeps no writer out */
 #define ALONE_SHARE 4
 #define ALONE_PAUSE_MS_MAX 120000U   /* a pager can hold a look up for hours */
 #define LISTING_PAUSE_NS 1000000000U /* between two searches for new topics */
@@ -743,7 +744,7 @@ int tail_follow(struct tail *tail)
 
             status = let_go(tail, CLI_OK);
             const uint64_t held_ms = had_log ? (monotonic_ns() - opened_ns) / 1000000u : 0;
-            pause_ms = ALONE_POLL_MS + (int)MIN(held_ms * ALONE_SHARE, ALONE_PAUSE_MS_MAX);
+            pause_ms = (tail->look.sum != 0 ? UNCHANGED_POLL_MS : ALONE_POLL_MS) + (int)MIN(held_ms * ALONE_SHARE, ALONE_PAUSE_MS_MAX);
         }
         if (status != CLI_OK || !topic_sleep_wait(&tail->sleep, pause_ms))
             break;

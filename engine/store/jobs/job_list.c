@@ -119,13 +119,15 @@ static void set_state(const struct walrus_log *log, const struct claim_view *vie
                       struct walrus_job *job)
 {
     const struct outstanding_range *range = &view->range;
-    uint64_t offset_ns = group_cursor_clock_offset_ns(log);
-    uint64_t now_ns = group_cursor_clock_ns(log);
-    bool is_leased = !range->available && range->lease_end_ns > now_ns;
-    uint64_t lease_end_ns = range->lease_end_ns != NO_LEASE ? range->lease_end_ns + offset_ns : 0;
     uint64_t header_ns = 0;
     if (job->entry && audience == FOR_ALL_GROUPS && log_schedules_jobs(log) && range_obeys_header(range))
         header_ns = not_before_of(job->entry);
+    /* Most jobs of a backlog have no time, and the clocks would cost more than all else. */
+    const bool has_time = header_ns != 0 || (!range->available && range->lease_end_ns > 0);
+    uint64_t offset_ns = has_time ? group_cursor_clock_offset_ns(log) : 0;
+    uint64_t now_ns = has_time ? group_cursor_clock_ns(log) : 0;
+    bool is_leased = !range->available && range->lease_end_ns > now_ns;
+    uint64_t lease_end_ns = range->lease_end_ns != NO_LEASE ? range->lease_end_ns + offset_ns : 0;
     if (is_leased && range->holder) {
         job->state = WALRUS_JOB_HELD;
         job->due_ns = lease_end_ns;
