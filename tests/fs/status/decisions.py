@@ -75,6 +75,14 @@ class Decisions(StagedTest):
         self.fill("web", 1)
         self.assertEqual(self.conditions(), {"web": "no workers"})
 
+    def test_storing_a_refusal_keeps_no_other_run_from_starting(self):
+        self.fill("web", 1)
+        self.succeed("pipe", "web", "out", "cat")
+        for _ in range(40):
+            refused = self.spawn(WALRUS, "pipe", "web", "out", "sort", stderr=subprocess.DEVNULL)
+            self.succeed("pipe", "web", "out", "cat")
+            self.assertEqual(refused.wait(), 64)
+
     def test_a_refused_pipe_blames_no_other_group(self):
         self.fill("jobs", 2)
         self.succeed("group", "create", "mailers", "--max-running", "1")
@@ -111,6 +119,16 @@ class Decisions(StagedTest):
         self.assertEqual([problem["group"] for problem in self.problems(self.await_log(self.problems))], ["mail"])
         self.fill("jobs", 1)
         self.assertEqual({condition for condition, _ in queues().values()}, {"no workers"})
+
+    def test_a_redrive_is_a_lag_of_a_copy(self):
+        copy = self.start_copy("jobs")
+        copy.terminate()
+        copy.wait()
+        self.succeed("consume", "--dead-letter", "failed", "--exec", "false", "jobs")
+        self.succeed("job", "redrive", "--all", "failed")
+        self.assertEqual([group["lag"] for group in self.objects("topic", "info", "jobs")[0]["groups"]], [1, 1])
+        self.succeed("copy", "--to", "hub", "jobs")
+        self.assertEqual(self.succeed("-D", "hub", "cat", "jobs").count(SECRET), 2)
 
     def test_a_redrive_of_more_than_one_look(self):
         (self.mnt / "jobs").write_text(f"{'x' * 100_000}\n" * 100)
