@@ -45,12 +45,25 @@ static bool begins_number(const char *text)
     return (text[0] == '.' || text[0] == '-' || text[0] == '_') && is_digit(text[1]);
 }
 
-/* A later rotation may have added a number after the extension. So does logback before it compresses, with no dot. */
+bool walrus_name_begins_rotation(const char *text)
+{
+    constexpr size_t word_bytes = sizeof ".old" - 1;
+
+    while (strncmp(text, ".old", word_bytes) == 0 || strncmp(text, ".bak", word_bytes) == 0 ||
+           strncmp(text, ".tmp", word_bytes) == 0) {
+        text += word_bytes;
+        if (text[0] == '\0')
+            return true;
+    }
+    return begins_number(text);
+}
+
+/* A later rotation may have added to the extension. logback adds a number before it compresses, with no dot. */
 static bool ends_with_extension(const char *text, const char *extension)
 {
     const size_t bytes = strlen(extension);
     for (; (text = strstr(text, extension)); text++) {
-        if (text[bytes] == '\0' || is_digit(text[bytes]) || begins_number(text + bytes))
+        if (text[bytes] == '\0' || is_digit(text[bytes]) || walrus_name_begins_rotation(text + bytes))
             return true;
     }
     return false;
@@ -61,9 +74,10 @@ bool walrus_name_is_rotation(const char *name, const char *new_name)
     name = last_component(name);
     new_name = last_component(new_name);
     for (size_t kept = 1; name[kept - 1] != '\0' && name[kept - 1] == new_name[kept - 1]; kept++) {
-        if (!begins_number(new_name + kept))
-            continue;
-        if (name[kept] == '\0' || (name[kept] == '.' && ends_with_extension(new_name + kept + 2, name + kept)))
+        if (name[kept] == '\0')
+            return walrus_name_begins_rotation(new_name + kept);
+        if (name[kept] == '.' && begins_number(new_name + kept) &&
+            ends_with_extension(new_name + kept + 2, name + kept))
             return true;
     }
     return false;

@@ -87,7 +87,7 @@ const struct command cmd_topic_rename = {
     .arguments_max = 2,
     .doc = "Renames a topic, atomically and durably, as mv does on a mount. Its entries, settings, cursors and "
            "jobs go with it, and the old name is free.\v"
-           "If NEW adds a number or a date to the name, as app.1 does to app, the rename is a rotation: consumers of "
+           "If NEW adds a number, a date, .old, .bak or .tmp to the name, the rename is a rotation: consumers of "
            "the old name finish the topic, and the next topic of that name gets its settings and groups. A rotation "
            "is refused while a Kafka group has entries left.\n"
            "The namespace of NEW must exist. NEW itself must not, unless you give --replace. A replaced topic can be "

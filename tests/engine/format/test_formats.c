@@ -535,10 +535,17 @@ static void a_rotation_adds_a_number_or_a_date(void **state)
         {"example.com.log", "example.com-1.log"},
         {"10.0.0.1", "10.0.0.1.1"},
         {"orders", "orders-2"},
+        {"app.log", "app.log.tmp"}, /* logrotate's renamecopy */
+        {"app.log", "old/app.log.bak"},
+        {"app.log", "app.log.old"},
+        {"app.log", "app.log.old.1.gz"},
+        {"app.log", "app.log.old.old"},
+        {"app.log", "app-1.log.old"},
     };
     static const char *const others[][2] = {
-        {"app.log", "app.log"},       {"app.log", "old/app.log"}, {"app.log", "app.log.old"},
-        {"app.log", "app.log.tmp.1"}, {"app.log", "app.log1"},    {"app.log", "app.log."},
+        {"app.log", "app.log"},       {"app.log", "old/app.log"}, {"app.log", "app.log.older"},
+        {"app.log", "app.old.log"},   {"app.log", "app.log1"},    {"app.log", "app.log."},
+        {"jobs.tmp", "jobs"},         {"jobs.tmp", "jobs.old"},   {"app.log", "app.old"},
         {"app.log", "app.log~"},      {"app.log", "app-1"},       {"app.log", "app-1.logs"},
         {"app.log", "app-1.log.gz"},  {"app.log", "1-app.log"},   {"app.log", "ap-1p.log"},
         {"app.log", "App.log.1"},     {"app.1", "app.2"},         {"app.1", "app.10"},

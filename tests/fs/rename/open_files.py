@@ -225,13 +225,25 @@ class Names(MountTest):
     def test_a_deleted_topic_has_a_lag_if_it_was_rotated_to_any_place(self):
         for directory in "logs", "old":
             (self.mnt / directory).mkdir()
-        for name, last in {"logs/a": "old/a.1", "b.log": "b.2027.log123.tmp", "c.1": "c.1", "d": "d.old"}.items():
+        for name, last in {"logs/a": "old/a.1", "b.log": "b.2027.log123.tmp", "c.1": "c.1", "d": "d.new"}.items():
             self.append(name, "1\n2\n")
             self.command("consume", "-n", 1, name)
             os.rename(self.mnt / name, self.mnt / last)
             (self.mnt / last).unlink()
         rows = map(json.loads, self.command("group", "describe", "--json", "default").splitlines())
         self.assertCountEqual([row["topic"].split(".deleted")[0] for row in rows], ["old/a.1", "b.2027.log123.tmp"])
+
+    def test_a_staged_topic_follows_the_one_that_was_kept_as_old(self):
+        self.append("t", "1\n2\n")
+        self.command("consume", "-n", 1, "t")
+        for line in "3", "4":
+            self.append("t.tmp", line + "\n")
+            self.rotate(to="t.old")
+            os.rename(self.mnt / "t.tmp", self.mnt / "t")
+        self.assertEqual(self.command("consume", "t").split(), ["2", "3", "4"])
+        self.append("t.tmp", "next\n")
+        self.assertEqual((self.mnt / ".drain/t").read_text(), "")
+        self.assertEqual(self.command("consume", "t.tmp"), "next\n")
 
     def test_a_follower_of_a_directory_reads_topics_that_were_deleted_before_it_listed_them(self):
         (self.mnt / "logs").mkdir()

@@ -332,9 +332,13 @@ class Local(Cases, MountTest):
             (directory := self.mnt / rule.replace("\n", "-")).mkdir()
             config = self.work / "rule"
             config.write_text(f"{directory}/app {{\nsu root root\nrotate 3\ncreate\ncompress\n{rule}\n}}\n")
+            append(directory / "app", "read\n")
+            drain = self.mnt / ".drain" / directory.name / "app"
+            self.assertEqual(drain.read_text(), "read\n")
             for day in range(5):
                 append(directory / "app", f"{day}\n")
                 run("logrotate", "--force", "--state", self.work / "state", config)
+            self.assertEqual(drain.read_text().split(), list("01234"), rule)
             self.assertEqual(run("zcat", "-f", *sorted(directory.iterdir())).split(), ["4", "3", "2"], rule)
         run(WALRUS, "-D", self.mnt, "produce", "t", input="1\n")  # a process may open what it has made
         self.assertRaises(PermissionError, os.open, self.mnt / "t", os.O_RDWR | os.O_NOFOLLOW)
