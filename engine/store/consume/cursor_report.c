@@ -127,6 +127,32 @@ enum walrus_code cursors_list(struct walrus_topic *topic, cursor_visit *visit, v
     return WALRUS_OK;
 }
 
+static void note_end(struct outstanding_range *range, void *end)
+{
+    *(uint64_t *)end = max_u64(*(uint64_t *)end, range->end);
+}
+
+bool cursors_have_lag(struct walrus_topic *topic)
+{
+    size_t count = 0;
+    struct topic_view view;
+    struct group_cursor **cursors = cursors_snapshot(topic, &count);
+    if (!cursors)
+        return true;
+    uint64_t unfinished_end = 0;
+    topic_view(topic, &view);
+    for (size_t i = 0; i < count; i++) {
+        pthread_mutex_lock(&cursors[i]->lock);
+        outstanding_each(&cursors[i]->claims.outstanding, note_end, &unfinished_end);
+        if (cursors[i]->claims.position.sequence < view.end_sequence)
+            unfinished_end = view.end_sequence;
+        pthread_mutex_unlock(&cursors[i]->lock);
+        group_cursor_release(cursors[i]);
+    }
+    free(cursors);
+    return unfinished_end > view.first_sequence;
+}
+
 /* On success the caller has a reference to *cursor. */
 static enum walrus_code find_existing(struct walrus_topic *topic, const char *name, struct group_cursor **cursor,
                                       struct walrus_error *error)

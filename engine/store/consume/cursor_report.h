@@ -15,4 +15,7 @@ enum walrus_code cursors_workers(struct walrus_topic *topic, const char *group,
                                  int (*visit)(const struct walrus_worker *worker, void *context), void *context,
                                  struct walrus_error *error);
 
+/* Whether some group has entries left. It does no I/O, and the caller may hold the names lock. */
+bool cursors_have_lag(struct walrus_topic *topic);
+
 #endif

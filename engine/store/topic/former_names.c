@@ -16,6 +16,7 @@
 #include "base/bytes.h"
 #include "base/error.h"
 #include "format/name.h"
+#include "store/consume/cursor_report.h"
 #include "store/topic/topic.h"
 
 struct name_loss {
@@ -295,10 +296,21 @@ enum walrus_code former_names_leave_locked(struct walrus_topic *topic, const cha
     return WALRUS_OK;
 }
 
+/* Only its turn leads a group to a deleted topic, so closing that would drop the entries. */
+static bool has_unread_deleted(const struct name_turn *turn)
+{
+    for (; turn; turn = turn->next) {
+        if (atomic_load(&turn->topic->deleted) && former_names_counts_locked(turn, nullptr) &&
+            cursors_have_lag(turn->topic))
+            return true;
+    }
+    return false;
+}
+
 enum walrus_code former_names_close_locked(struct walrus_topic *topic, struct walrus_error *error)
 {
     struct name_turn *turns = former_names_turns_locked(&topic->log->names, topic->name);
-    if (!turns || turns->prev->is_closed)
+    if (!turns || turns->prev->is_closed || (log_has_level(topic->log, 8) && has_unread_deleted(turns)))
         return WALRUS_OK;
     struct name_turn *last = turns->prev;
     struct catalog_record record = record_of_turn(last);

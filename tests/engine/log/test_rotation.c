@@ -5,6 +5,8 @@
 #include <walrus/walrus_names.h>
 #include <walrus/walrus_replica.h>
 
+#include <inttypes.h>
+
 #include "queueing.h"
 #include "undoing.h"
 
@@ -140,6 +142,27 @@ static void another_rename_starts_a_rotated_name_anew(void **state)
     temp_log_close(temp);
 }
 
+static void a_name_goes_on_while_a_group_has_entries_left_in_a_deleted_rotation(void **state)
+{
+    bool restorable = false;
+    char wanted[LIST_BYTES];
+    struct temp_log *temp = undo_log(state, 1 << 20);
+    make_used_topic(temp, "app");
+    move(temp, "app", "app.1");
+    struct walrus_topic *rotated = line_topic(temp, "app.1");
+    (void)snprintf(wanted, sizeof wanted, "app.1" WALRUS_DELETED_INFIX "%" PRIu64 "(app)", info_of(rotated).id);
+    walrus_topic_close(rotated);
+    assert_int_equal(cursor_of(temp, "app"), 0);
+    OK(walrus_topic_unlink(temp->log, "app.1", &restorable, &failure));
+    OK(walrus_topic_unlink(temp->log, "app", &restorable, &failure));
+    rewrite_catalog(temp);
+    expect_holders(temp, "app", wanted);
+    assert_int_equal(cursor_of(temp, "app"), 0);
+    move(temp, "app", "other");
+    expect_holders(temp, "app", wanted);
+    temp_log_close(temp);
+}
+
 static void a_successor_gets_the_settings_of_the_moment_of_the_rotation(void **state)
 {
     struct temp_log *temp = undo_log(state, 1 << 20);
@@ -263,6 +286,7 @@ int main(void)
         LOG_TEST(another_rename_only_renames),
         LOG_TEST(a_rotation_lasts_through_later_rotations_only),
         LOG_TEST(another_rename_starts_a_rotated_name_anew),
+        LOG_TEST(a_name_goes_on_while_a_group_has_entries_left_in_a_deleted_rotation),
         LOG_TEST(a_successor_gets_the_settings_of_the_moment_of_the_rotation),
         LOG_TEST(a_successor_gets_a_framing_unless_it_was_guessed),
         LOG_TEST(a_successor_gets_no_permission_that_its_creator_has_not_asked_for),

@@ -233,6 +233,22 @@ class Names(MountTest):
         rows = map(json.loads, self.command("group", "describe", "--json", "default").splitlines())
         self.assertCountEqual([row["topic"].split(".deleted")[0] for row in rows], ["old/a.1", "b.2027.log123.tmp"])
 
+    def test_removing_a_log_leaves_the_unread_lines_of_its_compressed_rotations(self):
+        self.append("t", "1\n2\n3\n4\n")
+        self.command("topic", "config", "t", "retention=age:30d")
+        self.command("consume", "-n", 1, "t")
+        self.rotate("removed\n")
+        run("gzip", self.mnt / "t.1")
+        (self.mnt / "t").unlink()
+        self.assertEqual(self.command("consume", "-n", 1, "t"), "2\n")
+        self.assertEqual(run("head", "-n", 1, self.mnt / ".drain/t"), "3\n")
+        self.append("t", "5\n")
+        self.assertEqual(self.command("consume", "t").split(), ["4", "5"])
+        self.assertIn("age:30d", self.command("topic", "config", "t"))
+        (self.mnt / "t").unlink()  # nothing is left, so the name starts anew
+        self.append("t", "new\n")
+        self.assertNotIn("age:30d", self.command("topic", "config", "t"))
+
     def test_a_staged_topic_follows_the_one_that_was_kept_as_old(self):
         self.append("t", "1\n2\n")
         self.command("consume", "-n", 1, "t")
