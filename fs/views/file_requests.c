@@ -47,7 +47,7 @@ static bool is_read_only(const struct fs *fs)
 static bool suits_file(unsigned number)
 {
     return number != READ_OPERATION(QUERY_TOPIC_CLOSE) && number != READ_OPERATION(QUERY_TOPIC_WAIT) &&
-           number != READ_OPERATION(QUERY_TOPIC_WATCH) && number != MUTATION_CLAIM && number != MUTATION_OFFSETS_COMMIT;
+           number != READ_OPERATION(QUERY_TOPIC_WATCH) && number != MUTATION_OFFSETS_COMMIT;
 }
 
 /* These have no handle and no system call, so the user who sends the request decides. */

@@ -20,7 +20,7 @@ ALL_BUT_ROOT = ~Need.ROOT
 # The gateway checks these like any request, and then refuses them, because its protocol has other calls for them.
 NOT_FOR_GATEWAY = {"TOPIC_CLOSE", "TOPIC_WAIT", "TOPIC_WATCH"}
 # A file in .requests cannot wait or close its topic, and it changes no cursor but its own.
-NOT_FOR_MOUNT = NOT_FOR_GATEWAY | {"CLAIM", "OFFSETS_COMMIT"}
+NOT_FOR_MOUNT = NOT_FOR_GATEWAY | {"OFFSETS_COMMIT"}
 # For these a mount looks at the sender, and not at the file. test_own_groups.py sends them as an ordinary user.
 GO_BY_USER = ("DIRECTORY_", "GROUP_CREATE", "GROUP_DELETE", "GROUP_CONFIGURE", "GROUP_SET_", "EXCERPTS")
 

@@ -229,15 +229,13 @@ if is_root || leave_out "another user needs root"; then
     expect "its dead letters" "1 101 201 301 401" "$(xargs <shared/ann/dead)"
     as ./program -D shared pipe -j 2 --coprocess ann/in ann/all cat 2>said
     same "--coprocess through the mount: $(cat said)" <(seq 500) shared/ann/all
-    # A first line that fails alone loses nothing, and the advice gets past it.
-    for line in bad 1; do
-        as sh -c "echo $line >>shared/ann/lone"
+    # A first line that fails alone waits for a good one.
+    for step in bad:69 1:0; do
+        as sh -c "echo ${step%:*} >>shared/ann/lone"
         as ./program -D shared pipe --each-line --dead-letter ann/lone-dead ann/lone ann/good sh -c 'sed /bad/Q1' 2>said
-        expect "a bad first line through the mount" 69 $?
+        expect "the line '${step%:*}' through the mount" "${step#*:}" $?
     done
-    eval "as ./program -D shared $(sed -n 's/.*`walrus \(cursor set .*\)`/\1/p' said)" >/dev/null || fail "the advice"
-    as ./program -D shared pipe ann/lone ann/good cat
-    expect "the line after it" 1 "$(cat shared/ann/good)"
+    expect "the result and the dead letter" "1 bad" "$(cat shared/ann/good shared/ann/lone-dead | xargs)"
     w umount shared
 fi
 
