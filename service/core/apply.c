@@ -17,7 +17,9 @@
 #include <walrus/walrus_broker.h>
 #include <walrus/walrus_lines.h>
 #include <walrus/walrus_metadata.h>
+#include <walrus/walrus_nonblock.h>
 
+#include "service/base/clock.h"
 #include "service/base/gate.h"
 #include "service/core/apply_cursor.h"
 #include "service/core/copy.h"
@@ -153,6 +155,17 @@ __attribute__((noinline)) static enum walrus_code configure_topic(const struct m
                                   mutation->result.error);
 }
 
+__attribute__((noinline)) static enum walrus_code note_reader(struct walrus_log *log, const struct mutation *mutation)
+{
+    struct walrus_nonblock_reader reader = {.pid = (uint32_t)mutation->id,
+                                            .time_ns = mutation->stamp.time_ns != 0 ? mutation->stamp.time_ns
+                                                                                    : realtime_ns(),
+                                            .first_sequence = mutation->sequence};
+    (void)snprintf(reader.program, sizeof reader.program, "%s", mutation->has_detail ? mutation->detail : "");
+    walrus_nonblock_note(log, mutation->topic->id, mutation->name, &reader);
+    return WALRUS_OK;
+}
+
 static enum walrus_code change_topic(struct service *service, struct mutation *mutation, struct walrus_topic *topic)
 {
     struct walrus_error *error = mutation->result.error;
@@ -177,6 +190,8 @@ static enum walrus_code change_topic(struct service *service, struct mutation *m
         return open_cursor(service, mutation, topic);
     case MUTATION_CURSOR_DELETE:
         return walrus_cursor_delete(topic, mutation->name, error);
+    case MUTATION_NOTE_READER:
+        return note_reader(service->log, mutation);
     default:
         return service_fail(error, WALRUS_E_INVALID, EINVAL, "cannot %s on a topic", mutation_name(mutation->kind));
     }

@@ -96,8 +96,6 @@ struct service_backend {
     /* Sends a named request elsewhere. NULL: the offers of this process answer. */
     enum walrus_code (*request)(struct service *service, const char *name, const struct walrus_slice *argument,
                                 struct service_reply *reply, struct walrus_error *error);
-    /* For a back end that passes service_note_consumer() on to another service. May be NULL. */
-    void (*note_consumer)(struct service_topic *topic, const char *group, const struct service_last_consumer *consumer);
     /* Stops and frees what the back end added. The service then closes its holders and its log. May be NULL. */
     enum walrus_code (*close)(struct service *service, struct walrus_error *error);
 };

@@ -82,6 +82,7 @@ enum mutation_kind {
     MUTATION_TOPIC_REPLACE = 259,       /* a rename that unlinks other_name; number: 1 if that topic can be restored */
     MUTATION_COPY = 260,                /* id: the version of the place; sequence: entries since; see copy.h */
     MUTATION_DIRECTORY_CONFIGURE = 261, /* flags: enum walrus_topic_setting; sequence: the size beside an age limit */
+    MUTATION_NOTE_READER = 262,         /* name: the group; id: the process; detail: its program */
     MUTATION_KIND_END
 };
 

@@ -161,6 +161,9 @@ static const struct operation_type operations[OPERATIONS_END] = {
     CHANGE(DIRECTORY_CONFIGURE) = {"configure a directory", RIGHT_ADMIN,
                                    FIELD_NAME | FIELD_FLAGS | FIELD_START | FIELD_DEFAULTS,
                                    RULES(OWNER, NAME, LEVEL_7, MAY_KEEP_MORE, OTHER)},
+    CHANGE(NOTE_READER) = {"note a read with O_NONBLOCK", RIGHT_WRITE,
+                           FIELD_TOPIC | FIELD_NAME | FIELD_ID | FIELD_START | FIELD_DETAIL, 0, FIELD_DETAIL,
+                           RULES(CONSUME, HANDLE, LEVEL_8, KEEPS_NO_MORE, ROUTINE)},
 
     READ(LOOKUP) = {"look a name up", RIGHT_ANY, FIELD_NAME, RESULT_ROW, .barrier = BARRIER_NAMES, &row_node,
                     READ_RULES(REACH, NAME)},

@@ -520,7 +520,7 @@ struct service_last_consumer {
 
 /*
  * Stores `consumer` for the topic and group (NULL: "default"), as walrus_nonblock.h says. It may wait for a sync.
- * A remote service does not pass it on.
+ * The log sets the time. A cluster below level 8 stores nothing.
  */
 void service_note_consumer(struct service_topic *topic, const char *group,
                            const struct service_last_consumer *consumer);

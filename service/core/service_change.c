@@ -682,6 +682,18 @@ enum walrus_code service_cursor_delete(struct service_topic *topic, const char *
     return service_submit(topic->service, &remove, error);
 }
 
+void service_note_consumer(struct service_topic *topic, const char *group, const struct service_last_consumer *consumer)
+{
+    struct mutation note = {.kind = MUTATION_NOTE_READER,
+                            .topic = topic,
+                            .name = name_or_default(group),
+                            .id = consumer->pid,
+                            .sequence = consumer->first_sequence,
+                            .has_detail = consumer->program[0] != '\0',
+                            .detail = consumer->program};
+    (void)service_submit(topic->service, &note, nullptr);
+}
+
 enum walrus_code service_cursors_forget_damaged(struct service *service, uint64_t *forgotten,
                                                 struct walrus_error *error)
 {

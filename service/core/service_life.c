@@ -6,7 +6,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include <walrus/walrus_nonblock.h>
 
 #include "service/base/gate.h"
 #include "service/core/holders.h"
@@ -82,17 +81,6 @@ void service_pause_retention(struct service *service, bool paused)
 void service_resume(struct service *service)
 {
     gate_open(service->gate);
-}
-
-void service_note_consumer(struct service_topic *topic, const char *group, const struct service_last_consumer *consumer)
-{
-    struct service *service = topic->service;
-    struct walrus_nonblock_reader reader = {"", consumer->pid, consumer->time_ns, consumer->first_sequence};
-    memcpy(reader.program, consumer->program, sizeof reader.program);
-    if (service->backend->note_consumer != NULL)
-        service->backend->note_consumer(topic, group, consumer);
-    else if (service->log != nullptr)
-        walrus_nonblock_note(service->log, topic->id, group != NULL ? group : "default", &reader);
 }
 
 /* ---- listeners --------------------------------------------------------------------------------------------------- */

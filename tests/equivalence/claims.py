@@ -16,7 +16,7 @@ STEPS = {
         "batch": changes("APPEND_TOPICS"),
         "read": reads("STREAM STREAM_AFTER STREAM_GONE ENTRIES"),
         "peek": reads("CURSOR_GET CURSOR_RUN SEEK_SEQUENCE"),
-        "nonblock": reads("CURSOR_PEEK"),
+        "nonblock": changes("NOTE_READER") + reads("CURSOR_PEEK"),
         "drain": changes("CURSOR_OPEN CURSOR_READ TAKE_MISSED") + reads("MISSED"),
         "seek": changes("CURSOR_MOVE") + reads("SEEK_TIME"),
         "configure": changes("TOPIC_CONFIGURE TOPIC_SET_RULE"),

@@ -1,6 +1,6 @@
 /*
  * walrus_nonblock.h - remembers that a program has consumed through a cursor by reading with O_NONBLOCK, which is often
- * an accident. The note lasts until it is forgotten or the cursor is deleted. Each replica has its own, from level 8.
+ * an accident. The note lasts until it is forgotten or the cursor is deleted. A replica has it from level 8.
  */
 #ifndef WALRUS_NONBLOCK_H
 #define WALRUS_NONBLOCK_H

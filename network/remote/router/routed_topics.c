@@ -190,17 +190,6 @@ enum walrus_code routed_topic_ask(const struct query *query, enum barrier_reason
     }
 }
 
-void routed_topic_note_consumer(struct service_topic *topic, const char *group,
-                                const struct service_last_consumer *consumer)
-{
-    struct route *route;
-    if (route_enter(routed(topic)->shard, USE_READ, &route, NULL) != WALRUS_OK)
-        return;
-    service_note_consumer(&(struct service_topic){.service = route->service, .id = topic->id, .name = topic->name},
-                          group, consumer);
-    route_leave(route, USE_READ);
-}
-
 /* ---- changes ---- */
 
 /* A change whose submitter goes on while it is pending. It keeps its route until it completes. */

@@ -223,7 +223,6 @@ static const struct service_backend node_backend = {.reads = &router_reads,
                                                     .submit = submit,
                                                     .forwards_reads = true,
                                                     .defers_acks = true,
-                                                    .note_consumer = routed_topic_note_consumer,
                                                     .close = close_router};
 static const struct service_backend remote_backend = {.reads = &router_reads,
                                                       .placement = &router_placement,

@@ -131,8 +131,6 @@ enum submit_outcome route_submit_deferred(struct route *route, const struct muta
 
 void routed_topic_close(struct service_topic *topic);
 void routed_topic_linger(struct service_topic *topic, enum walrus_linger linger);
-void routed_topic_note_consumer(struct service_topic *topic, const char *group,
-                                const struct service_last_consumer *consumer);
 
 /* Closes the inner handles of a route that has no user. */
 void routed_topics_leave_route(struct route *route);

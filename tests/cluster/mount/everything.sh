@@ -152,6 +152,13 @@ on 2 consume -n 1 guarded -- true
 refused "busy" dd if=m3/guarded iflag=nonblock status=none
 expect "jobs after a look" 2 "$(cat m1/.peek/guarded)"
 
+# The first worker hears of such a read, on whichever node it was.
+seq 2 >>m1/looked-at
+dd if=m3/looked-at iflag=nonblock of=/dev/null status=none
+refused "dd has consumed jobs" on 2 consume looked-at -- true
+echo 0 >m1/.cursor/looked-at
+expect "the jobs after a move of the cursor" "1 2" "$(on 3 consume looked-at -- cat | xargs)"
+
 # A stopped node's directory refuses writes. A node without a majority reads its own copy, and its writes time out.
 node_stop 3
 refused "cluster" on 3 topic create offline

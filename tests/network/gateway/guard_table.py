@@ -116,6 +116,7 @@ GUARDED = [
     Guard("DEAD_LETTER", "write", MOVE, cursor=CURSOR, start=JOB, other=TARGET),
     Guard("FINISH", "write", MOVE, cursor=CURSOR, entries=results),
     Guard("REDRIVE", "write", MOVE, cursor=CURSOR, start=attrgetter("dead_letter"), count=1, other=TARGET),
+    Guard("NOTE_READER", "write", CONSUME, topic=TOPIC, name=USED_GROUP, id=1, start=0),
     Guard("CURSOR_SET", "write", CONSUME, cursor=CURSOR, start=2),
     Guard("CURSOR_MOVE", "write", CONSUME, cursor=CURSOR, start=0, count=2),
     Guard("CURSOR_SKIP", "write", CONSUME, cursor=CURSOR),
@@ -253,4 +254,5 @@ UNGUARDED = [
 INVISIBLE_CHANGES = {
     "SYNC", "TOPIC_SYNC", "EXTEND", "FENCE", "GROUP_RESERVE", "RETIRE",  # no read reports the effect
     "CURSOR_SKIP", "FORGET_DAMAGED", "TAKE_MISSED", "EXPIRE", "GROUPS_EXPIRE",  # a scene has nothing damaged or old
+    "NOTE_READER",  # only a cursor's report shows it, and that has figures which change by themselves
 }

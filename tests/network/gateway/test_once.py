@@ -82,7 +82,8 @@ def every_change(client):
     letters = 64 * (client.count + 1) + client.next_slot
     yield "CURSOR_OPEN", dict(topic=dead, name="g")
     yield "REDRIVE", dict(cursor=letters, other="u", start=0, count=1)
-    yield "CURSOR_CLOSE", dict(cursor=letters)
+    client.change("CURSOR_CLOSE", cursor=letters)  # a session has only 64 slots
+    yield "NOTE_READER", dict(topic=topic, name="g", id=1, start=0)
     yield "CURSOR_DELETE", dict(topic=topic, name="g")
     yield "FORGET_DAMAGED", {}
     yield "GROUP_DELETE", dict(name="g")

@@ -285,14 +285,6 @@ static void place_cursor(struct service_topic *on, const char *group, uint64_t s
     OK(service_cursor_close(cursor, &error));
 }
 
-static void note_consumer(const char *group, const struct service_last_consumer *consumer)
-{
-    struct service_topic *held;
-    OK(service_topic_open(holder_service(), "t", 0, NULL, &held, &error));
-    service_note_consumer(held, group, consumer);
-    service_topic_close(held);
-}
-
 void test_reports(void **state)
 {
     char *const names[] = {"t", "missing", "t/below", "u"};
@@ -307,7 +299,7 @@ void test_reports(void **state)
     place_cursor(topic, NULL, 1);
     place_cursor(topic, "g", 3);
     place_cursor(other, "g", 2);
-    note_consumer("g", &(struct service_last_consumer){.program = "scp", .pid = 77, .time_ns = 5, .first_sequence = 2});
+    service_note_consumer(topic, "g", &(struct service_last_consumer){.program = "scp", .pid = 77, .first_sequence = 2});
     OK(service_cursor_list(topic, tally_cursor, &tally, &error));
     expect_tally(&tally, (struct tally){0, 2, 4, 0});
     OK(service_topic_reports(service, names, 4, &reader, &error));

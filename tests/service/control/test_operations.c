@@ -112,6 +112,7 @@ static void change_cursors(struct service *service)
     (void)service_cursor_redrive(&cursor, 16, 17, "jobs", NULL, NULL);
     (void)service_cursor_skip_damage(&cursor, NULL, NULL);
     (void)service_cursor_delete(&topic, "g", NULL);
+    service_note_consumer(&topic, "g", &(struct service_last_consumer){"dd", .pid = 7, .first_sequence = 8});
     (void)set_group_queue(service, "g", &queue, NULL);
     (void)service_submit_held(&cursor, &(struct mutation){.kind = MUTATION_TAKE_MISSED}, NULL);
     (void)service_submit_held(&cursor, &(struct mutation){.kind = MUTATION_CURSOR_CLOSE}, NULL);

@@ -410,6 +410,7 @@ static const struct {
     {MUTATION_JOBS_RESCHEDULE, 4, choose_for_cursor},
     {MUTATION_CURSOR_SKIP, 1, choose_for_cursor},
     {MUTATION_CURSOR_DELETE, 3, choose_for_topic},
+    {MUTATION_NOTE_READER, 1, choose_for_topic},
     {MUTATION_FORGET_DAMAGED, 1, choose_for_log},
     {MUTATION_END_SESSION, 1, choose_for_log},
     {MUTATION_UNDO_CONFIGURE, 4, choose_for_log},
