@@ -54,9 +54,63 @@ enum walrus_code pipe_find_or_create_group(const struct consume *consume, bool *
     return WALRUS_OK;
 }
 
+/* Pipes, copies and plain readers of "default" have not got their group from the -g of a filter. */
+static int add_named_group(const struct service_cursor_report *report, void *groups)
+{
+    const char *group = report->cursor.group;
+
+    if (strcmp(group, "default") == 0 ? report->activity.has_had_workers : !walrus_group_begins_as_reader(group, false))
+        buffer_append(groups, group, strlen(group) + 1);
+    return 0;
+}
+
+int output_group_check_new(struct consume *consume, output_group_test *may_have_written)
+{
+    struct walrus_error ignored;
+    struct buffer groups = {};
+    int status = CLI_OK;
+
+    if (service_group_find(consume->look.log, consume->group, &(struct walrus_group_info){}, &ignored) !=
+        WALRUS_E_NOT_FOUND)
+        return CLI_OK;
+    for (struct consume_topic *topic = consume->topics; topic != nullptr; topic = topic->next) {
+        for (uint32_t i = 0; i < topic->set.found.count; i++) {
+            if (topic_set_read(&topic->set, i, &ignored) == WALRUS_OK && topic->set.topics[i] != nullptr)
+                (void)service_topic_cursor_reports(topic->set.topics[i], add_named_group, &groups, &ignored);
+        }
+    }
+    for (size_t at = 0; at < groups.length && status == CLI_OK; at += strlen(groups.chars + at) + 1) {
+        if (may_have_written(consume, groups.chars + at))
+            status = cli_error(consume->cli, CLI_USAGE,
+                               "'%s' may have the results of the group '%s', whose jobs a new group would run again; "
+                               "add -g %s to go on, or run `walrus group create %s` first if this is another filter",
+                               consume->output.name, groups.chars + at, SHELL_WORD(groups.chars + at),
+                               SHELL_OPERAND(consume->group));
+    }
+    buffer_free(&groups);
+    return status;
+}
+
+/* Nothing records where a worker has stored its results, so any entry of the output may be one. */
+static bool has_output(struct consume *consume, const char *)
+{
+    struct topic_set *set = &consume->output.set;
+    struct walrus_topic_info info = {};
+
+    for (uint32_t i = 0; i < set->found.count && info.next_sequence == 0; i++) {
+        if (topic_set_read(set, i, &(struct walrus_error){}) == WALRUS_OK && set->topics[i] != nullptr)
+            (void)service_topic_info(set->topics[i], &info, nullptr);
+    }
+    return info.next_sequence > 0;
+}
+
 int output_group_prepare(struct consume *consume)
 {
     struct walrus_error error = {0};
+    const int status = output_group_check_new(consume, has_output);
+
+    if (status != CLI_OK)
+        return status;
     const enum walrus_code code = pipe_find_or_create_group(consume, &(bool){false}, &error);
 
     if (code == WALRUS_E_PERMISSION)

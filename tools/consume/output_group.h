@@ -17,6 +17,12 @@ void pipe_name_group(char group[PIPE_GROUP_BYTES_MAX + 1], const char *from, con
 /* Sets *is_new if this call has created consume->group, which is then a reader. */
 enum walrus_code pipe_find_or_create_group(const struct consume *consume, bool *is_new, struct walrus_error *error);
 
+/* Whether the results of this group, which has a cursor on the input, may be in the output. */
+typedef bool output_group_test(struct consume *consume, const char *group);
+
+/* Refuses to begin the group of the pair if the user may have forgotten -g. Returns an exit code. */
+int output_group_check_new(struct consume *consume, output_group_test *may_have_written);
+
 /* Creates the group if it is missing. Returns an exit code, having printed the reason. */
 int output_group_prepare(struct consume *consume);
 

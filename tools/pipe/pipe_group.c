@@ -194,13 +194,22 @@ static int open_topic(struct pipe_stage *stage, struct consume_topic *topic, boo
     return status;
 }
 
+/* A pipe that has a record of its own has run without -g before, and the user has removed its group to start again. */
+static bool has_run_in(struct consume *consume, const char *group)
+{
+    const struct pipe_stage *stage = pipe_of(consume);
+
+    return pipe_has_run_in(stage, group) &&
+           service_lookup(consume->look.log, stage->record_value.name, &(struct walrus_node){}, nullptr) != WALRUS_OK;
+}
+
 int pipe_open_lanes(struct consume *consume)
 {
     struct pipe_stage *stage = pipe_of(consume);
     struct service *log = consume->look.log;
     const bool is_replicated = cli_log_is_replica(consume->cli, log);
     bool is_group_new = false;
-    int status = CLI_OK;
+    int status = consume->group == stage->group ? output_group_check_new(consume, has_run_in) : CLI_OK;
 
     pipe_value_begin(&stage->state, log, is_replicated, consume->output.attributes);
     pipe_value_begin(&stage->record_value, log, is_replicated, consume->output.attributes);

@@ -83,6 +83,17 @@ void pipe_name_topics(struct pipe_stage *stage, struct service *log)
     name_topic(stage, log, suffix, stage->tick_name, sizeof(stage->tick_name));
 }
 
+bool pipe_has_run_in(const struct pipe_stage *stage, const char *group)
+{
+    struct service *log = stage->consume.look.log;
+    char suffix[sizeof(".01234567.record")];
+    char name[sizeof(stage->record_value.name)];
+
+    (void)snprintf(suffix, sizeof(suffix), ".%08" PRIx32 ".record", crc32_sum(0, stage->group, strlen(stage->group)));
+    name_beside(log, stage->consume.output.name, group, suffix, name, sizeof(name));
+    return service_lookup(log, name, &(struct walrus_node){}, nullptr) == WALRUS_OK;
+}
+
 enum walrus_code pipe_find_tick_home(struct pipe_stage *stage, struct walrus_error *error)
 {
     enum walrus_code code = pipe_tick_create_topic(stage, error);

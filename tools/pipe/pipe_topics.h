@@ -17,4 +17,7 @@ enum walrus_code pipe_find_tick_home(struct pipe_stage *stage, struct walrus_err
 enum walrus_code pipe_find_home(const struct pipe_stage *stage, struct pipe_value *value, struct service_topic *input,
                                 struct walrus_error *error);
 
+/* Whether a pipe between the same two topics has run with this -g. */
+bool pipe_has_run_in(const struct pipe_stage *stage, const char *group);
+
 #endif

@@ -124,6 +124,24 @@ rm bad1
 piped 0 -j 2 --batch 1 -f 'x%s\n' reworded reworded-out "${late[@]}"
 has "x1 x2 x3 x4"
 
+# ---- a forgotten -g repeats nothing, and a second filter can still start ----
+for filter in "consume --exec cat --output consume-out consume" "pipe pipe pipe-out cat"; do
+    read -r command words <<<"$filter"
+    read -ra words <<<"$words"
+    fresh "$command" 2
+    w group create "named-$command"
+    w "$command" -g "named-$command" "${words[@]}"
+    w "$command" "${words[@]}" 2>said
+    expect "$command without its -g" 64 $?
+    said "add -g named-$command"
+    has "1 2"
+    w group create "$group"
+    w "$command" "${words[@]}"
+    has "1 2 1 2"
+done
+w consume --exec cat --output elsewhere consume || fail "a filter into a new topic"
+piped 0 pipe elsewhere cat
+
 # ---- --coprocess ----
 cat >answer <<'END'
 #!/bin/sh
