@@ -20,7 +20,7 @@
 #define SIGNAL_POLL_MS 200 /* the thread that gets a stop signal may be waiting for the log */
 
 constexpr uint64_t FLUSH_HINT_NS = 2'000'000'000;
-constexpr int FIRST_READ_POLL_MS = 2; /* no event tells that a coprocess has read its first byte */
+constexpr int STEP_POLL_MS = 2; /* no event tells that a coprocess has read all that it has got */
 
 struct run {
     struct job *job;
@@ -221,7 +221,7 @@ static void watch(struct run *run, int ms)
     const size_t answered = job->dialog.answered;
 
     const bool sends = job_dialog_send(&job->dialog, &job->output) && !job->output.rests;
-    ms = job->dialog.phase == DIALOG_FIRST_BYTE ? MIN(ms, FIRST_READ_POLL_MS) : ms;
+    ms = job->dialog.phase != DIALOG_FLOWING ? MIN(ms, STEP_POLL_MS) : ms;
     events[AT_DIALOG] = (struct pollfd){.fd = sends ? job->dialog.fd : -1, .events = POLLOUT};
     if (!await_events(job, events, EVENT_COUNT, ms)) {
         hint_at_flush(run);

@@ -220,7 +220,7 @@ void slot_take_answers(struct worker_slot *slot)
 {
     struct job *job = &slot->runner.job;
 
-    slot->run.first += job_dialog_take(&job->dialog, &job->output, &slot->answers);
+    slot->run.first += job_dialog_take(&job->dialog, &job->output, &slot->answers, !job_runner_is_busy(&slot->runner));
 }
 
 /* Returns false if a line has no answer. The slot then has only that line, which is to be judged as any failure. */

@@ -189,14 +189,14 @@ has "1 2"
 expect "the line that has taken too long" hang "$(cat mnt/hung)"
 
 # Answers are stored while later lines are open. A process that ends between two lines makes none fail.
-fresh early 2
+fresh early 1
 printf '%s\n' wait last >>mnt/early
 "$WALRUS" pipe --follow --coprocess early early-out ./answer &
-eventually is "1 2"
+eventually is 1
 touch go
-eventually is "1 2 waited last"
+eventually is "1 waited last"
 echo 3 >>mnt/early
-eventually is "1 2 waited last 3"
+eventually is "1 waited last 3"
 stopped $!
 starts 2
 
@@ -218,6 +218,25 @@ has ""
 fresh unflushed 2
 piped 69 --coprocess unflushed unflushed-out sh -c 'read -r n; printf "loading\n%s\n" $n; sleep 0.5; cat'
 has ""
+# An extra line in mid-stream shifts no stored result, however slow the answers are and however the input is read.
+for reader in sh python3; do
+    fresh "warned-$reader" 6
+    script='while read -r n; do [ $n != 3 ] || echo warning; sleep 0.2; echo $n; done'
+    [ $reader = sh ] || script='import sys, time
+for n in sys.stdin:
+    if int(n) == 3: print("warning", flush=True)
+    time.sleep(0.2); print(int(n), flush=True)'
+    piped 69 --coprocess "$in" "$out" $reader -c "$script"
+    has "1 2"
+    piped 0 --changed --coprocess "$in" "$out" cat
+    has "1 2 3 4 5 6"
+done
+# A command that reads ahead still gets many lines at a time: this one answers the second line only with the third.
+fresh ahead 0
+printf '%s\n' 1 2 '' '' 3 44 5 '' >>mnt/ahead
+piped 0 --coprocess ahead ahead-out sh -c 'read -r a; echo $a; read -r a; for _ in 1 2 3 4 5 6; do
+    read -r b; echo $a; a=$b; done; echo $a; cat'
+has "1 2 3 44 5"
 # The last answer comes only after the pipe has counted enough.
 fresh shifted 2
 piped 69 --coprocess shifted shifted-out sh -c 'read -r n; echo $n; read -r n; echo warning; read -r _; echo $n'
