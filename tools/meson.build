@@ -11,7 +11,7 @@ program_places = ['-DPRIVATE_DIR_FROM_BINDIR="@0@"'.format(relative_paths[0]), '
 
 tool_main = files('main.c')
 tool_sources = files('cli/bench_program.c', 'cli/programs.c', 'cmd/cmd_bench.c')
-tool_dependencies = [service_dep, jansson, threads, curses, math]
+tool_dependencies = [service_dep, jansson, threads, curses, math, zstd]
 subdir('cli')
 subdir('report')
 subdir('worker')

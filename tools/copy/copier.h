@@ -129,6 +129,8 @@ struct copier {
     bool has_missing;    /* an argument that does not exist */
     bool has_lost;       /* lines, of which the number is unknown */
     bool has_told_of_record;
+    bool has_counted_logs; /* see copy_record_count_logs() */
+    uint64_t open_logs;    /* as the record has them */
     uint64_t copied_entries;
     uint64_t missed_entries;
     uint64_t damaged_entries;

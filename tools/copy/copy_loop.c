@@ -208,6 +208,8 @@ static bool run_round(struct copy_command *command, bool may_keep, bool *has_mor
         if (ends)
             copy_scan_remove(route);
     }
+    if (copier->has_files)
+        copy_record_count_logs(copier);
     return true;
 }
 

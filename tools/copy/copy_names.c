@@ -8,6 +8,9 @@
 
 #include "service/base/crc.h"
 
+constexpr size_t YEAR_DIGITS = 4;
+constexpr size_t DATE_DIGITS = 8;
+
 size_t name_unpacked_bytes(const char *name)
 {
     static const char *const endings[] = {".gz", ".xz", ".zst", ".bz2", ".lz4"};
@@ -25,10 +28,21 @@ size_t name_next_number(const char *name, size_t at)
     const char *last = basename(name);
 
     for (const char *cut = name + at; *cut != '\0'; cut++) {
-        if (cut > last && strchr(".-_", *cut) != nullptr && isdigit((unsigned char)cut[1]))
+        if (cut > last && walrus_name_begins_rotation(cut))
             return (size_t)(cut - name);
     }
     return 0;
+}
+
+/* Eight digits in a row, or a year and four more. */
+static bool is_date(const char *text)
+{
+    const size_t first = strspn(text, "0123456789");
+    size_t count = 0;
+
+    for (; *text != '\0'; text++)
+        count += isdigit((unsigned char)*text) != 0;
+    return first >= DATE_DIGITS || (first == YEAR_DIGITS && count >= DATE_DIGITS);
 }
 
 bool name_extends(const char *base, const char *name)
@@ -37,8 +51,10 @@ bool name_extends(const char *base, const char *name)
 
     if (strncmp(base, name, bytes) != 0 || name[bytes] == '\0')
         return false;
-    return name_unpacked_bytes(name) == bytes ||
-           (name_next_number(name, bytes) == bytes && walrus_name_is_rotation(base, name));
+    if (name_unpacked_bytes(name) == bytes || strcmp(name + bytes, ".tmp") == 0)
+        return true;
+    return name_next_number(name, bytes) == bytes &&
+           (name[bytes] == '.' ? isdigit((unsigned char)name[bytes + 1]) != 0 : is_date(name + bytes + 1));
 }
 
 uint64_t name_shape(const char *name)

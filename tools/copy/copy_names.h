@@ -9,10 +9,13 @@
 /* The length of the name without an ending such as .gz or .xz. */
 size_t name_unpacked_bytes(const char *name);
 
-/* Where the next number begins that a rotation can have added to the last component, from `at` on. 0: nowhere. */
+/* Where a rotation can have added a number or a word to the last component, from `at` on. 0: nowhere. */
 size_t name_next_number(const char *name, size_t at);
 
-/* True if `name` is `base` with a number or a date at its end, or with an ending such as .gz, or with both. */
+/*
+ * True if `name` is `base` with a dot and a number, a date or .tmp at its end, or with an ending such as .gz. Other
+ * rotated names, such as worker-1 and worker.bak, are as likely to be files of their own.
+ */
 bool name_extends(const char *base, const char *name);
 
 /* Equal for names that differ only in their numbers and in an ending such as .gz. Never 0. */

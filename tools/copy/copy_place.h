@@ -56,6 +56,12 @@ struct file_place {
     char directory[240];                    /* of the last marked file that lay in another one than the log, or "" */
 };
 
+/* Whether the log's newest file could still grow when the copy last saw it. */
+static inline bool file_place_is_open(const struct file_place *place)
+{
+    return place->count > 0 && place->marks[place->count - 1].done_bytes == 0;
+}
+
 /* False if the text is not that of a place. */
 bool copy_place_read(struct copy_place *place, const struct walrus_copy_place *stored);
 void copy_place_write(const struct copy_place *place, char text[WALRUS_COPY_TEXT_MAX + 1]);

@@ -62,27 +62,81 @@ static enum walrus_code find_place(struct copier *copier, struct walrus_copy_pla
     return code == WALRUS_OK ? service_copy_find(copier->record, place, error) : code;
 }
 
-void copy_record_write(struct copier *copier, unsigned argument, uint64_t time_ns)
+static void write_slot(struct copier *copier, const char *key, uint64_t number)
 {
     struct walrus_error error;
     enum walrus_code code = WALRUS_E_RANGE;
 
-    copier->arguments[argument].since_ns = time_ns;
     for (unsigned i = 0; i < WRITES_MAX && code == WALRUS_E_RANGE; i++) {
         struct walrus_copy_place place;
         char text[WALRUS_COPY_TEXT_MAX / SLOT_BYTES * SLOT_BYTES + 1];
-        char key[KEY_BYTES + 1];
 
         if ((code = find_place(copier, &place, &error)) != WALRUS_OK)
             break;
-        char *old = strstr(place.text, key_of(copier, argument, key));
+        char *old = strstr(place.text, key);
         if (old != nullptr && strlen(old) >= SLOT_BYTES)
             memmove(old, old + SLOT_BYTES, strlen(old + SLOT_BYTES) + 1);
-        (void)snprintf(text, sizeof text, "%s%016" PRIx64 " %.*s", key, time_ns, (int)(sizeof text - 1 - SLOT_BYTES),
+        (void)snprintf(text, sizeof text, "%s%016" PRIx64 " %.*s", key, number, (int)(sizeof text - 1 - SLOT_BYTES),
                        place.text);
         code = service_copy_move(copier->record, place.version, place.copied, text, &error);
     }
     (void)has_worked(copier, code, &error);
+}
+
+void copy_record_write(struct copier *copier, unsigned argument, uint64_t time_ns)
+{
+    char key[KEY_BYTES + 1];
+
+    copier->arguments[argument].since_ns = time_ns;
+    write_slot(copier, key_of(copier, argument, key), time_ns);
+}
+
+/* Other arguments match other logs. False if each names a file, whose own route then notices its absence. */
+static bool find_key_of_logs(const struct copier *copier, char key[KEY_BYTES + 1])
+{
+    uint32_t sum = crc32_sum(2, copier->excluded.bytes, copier->excluded.length);
+    char directory[PATH_MAX] = "";
+    bool has_many = false;
+
+    (void)!getcwd(directory, sizeof directory);
+    for (unsigned i = 0; i < copier->cli->argument_count; i++) {
+        const char *text = copier->cli->arguments[i];
+
+        sum = crc32_sum(crc32_sum(sum, directory, text[0] != '/' ? strlen(directory) : 0), text, strlen(text) + 1);
+        has_many |= !copier->arguments[i].is_file;
+    }
+    (void)snprintf(key, KEY_BYTES + 1, "%08" PRIx32 ":", sum);
+    return has_many;
+}
+
+void copy_record_count_logs(struct copier *copier)
+{
+    uint64_t found = 0;
+    uint64_t open = 0;
+    struct walrus_copy_place place;
+    struct walrus_error error;
+    char key[KEY_BYTES + 1];
+
+    for (const struct route *route = copier->routes; route != nullptr; route = route->hh.next) {
+        if (!route->file->has_seen_place && !route->is_rotation && route->told == 0)
+            return;
+        found += route->file->was_open;
+        open += !route->is_rotation && file_place_is_open(&route->file->place);
+    }
+    if ((copier->has_counted_logs && open == copier->open_logs) || copier->has_told_of_record ||
+        !find_key_of_logs(copier, key) || !has_worked(copier, find_place(copier, &place, &error), &error))
+        return;
+    const char *slot = strstr(place.text, key);
+    const uint64_t stored = slot != nullptr ? strtoull(slot + KEY_BYTES, nullptr, 16) : 0;
+    if (!copier->has_counted_logs && found < stored) {
+        cli_note(copier->cli, "missed any new lines of %" PRIu64 " of the last run's logs, whose files are gone",
+                 stored - found);
+        copier->has_lost = true;
+    }
+    copier->has_counted_logs = true;
+    copier->open_logs = open;
+    if (open != stored)
+        write_slot(copier, key, open);
 }
 
 bool copy_record_read(struct copier *copier, struct walrus_error *error)

@@ -21,6 +21,7 @@ void copy_scan_remove(struct route *route)
     if (route->file != nullptr) {
         file_scan_release(route->file);
         free(route->file->path);
+        free(route->file->old_path);
         free(route->file);
     }
     free(route);

@@ -138,7 +138,8 @@ static void add_part(struct file_parts *parts, int fd, const char *path, enum pa
 
 bool file_log_has(const struct file_log *log, const char *path)
 {
-    return name_extends(log->path, path) || (log->place.shape != 0 && name_shape(path) == log->place.shape);
+    return name_extends(log->path, path) || (log->old_path != nullptr && name_extends(log->old_path, path)) ||
+           (log->place.shape != 0 && name_shape(path) == log->place.shape);
 }
 
 static bool may_be_rotation(const struct look *look, const char *name)
@@ -170,8 +171,6 @@ static void add_directory(struct look *look, const char *directory, size_t direc
         const size_t bytes = strlen(name);
 
         if (!look->is_wide && !is_link && strncmp(name, own, strcspn(own, ".")) != 0)
-            continue;
-        if (name_unpacked_bytes(name) != bytes && strcmp(name + bytes - 3, ".gz") != 0)
             continue;
         memcpy(path + directory_bytes, name, bytes + 1);
         if (file_log_has(log, path) || (is_link && name_extends(look->real, path)))
@@ -221,6 +220,8 @@ static void find_parts(struct look *look)
     add_directory(look, log->path, (size_t)(basename(log->path) - log->path), look->is_wide);
     if (real[0] != '\0')
         add_directory(look, real, (size_t)(basename(real) - real), false);
+    if (log->old_path != nullptr)
+        add_directory(look, log->old_path, (size_t)(basename(log->old_path) - log->old_path), false);
     if (log->place.directory[0] != '\0')
         add_directory(look, log->place.directory, strlen(log->place.directory), false);
     for (unsigned i = 0; i < log->held_count; i++)
@@ -243,24 +244,40 @@ static enum file_fit compare(struct file_part *part, struct file_mark *mark, uin
     return file_part_open(part) ? file_find_mark(&part->reader, mark, lines) : FILE_DIFFERS;
 }
 
-/* gzip has not removed its input yet, or copytruncate has not truncated the live file yet. */
-static bool is_twin(const struct file_parts *parts, struct file_part *part, uint64_t floor_ns)
+static bool is_start_of(struct file_part *part, struct file_part *original)
 {
-    struct file_part *live = &parts->items[parts->count - 1];
-    const size_t bytes = name_unpacked_bytes(part->path);
     struct file_mark end = {};
 
-    for (const struct file_part *other = parts->items; part->path[bytes] != '\0' && other <= live; other++) {
-        if (other->role != PART_HELD && strlen(other->path) == bytes && memcmp(other->path, part->path, bytes) == 0 &&
-            other->modified_ns <= part->modified_ns)
-            return true;
-    }
-    if (live->role != PART_LIVE || part->size == 0 || part->modified_ns <= floor_ns ||
-        part->modified_ns <= live->born_ns || !file_part_open(part) ||
-        file_mark_start(&part->reader, &end, true) != FILE_IS_TEXT || compare(live, &end, 0) != FILE_FITS)
+    if (part->modified_ns <= original->born_ns || !file_part_open(part) ||
+        file_mark_start(&part->reader, &end, true) != FILE_IS_TEXT || compare(original, &end, 0) != FILE_FITS)
         return false;
     file_mark_end(&part->reader, &end, true);
-    return compare(live, &end, 0) == FILE_FITS;
+    return compare(original, &end, 0) == FILE_FITS;
+}
+
+static bool is_temporary(const struct file_part *part)
+{
+    const char *dot = strrchr(part->path, '.');
+
+    return part->role == PART_ROTATED && dot != nullptr && strcmp(dot, ".tmp") == 0;
+}
+
+/* gzip has not removed its input yet, nor renamecopy its NAME.tmp, or copytruncate has not truncated the live file. */
+static bool is_twin(const struct file_parts *parts, struct file_part *part, uint64_t floor_ns)
+{
+    const size_t bytes = name_unpacked_bytes(part->path);
+
+    for (struct file_part *other = parts->items; other < parts->items + parts->count; other++) {
+        if (part->path[bytes] != '\0' && other->role != PART_HELD && strlen(other->path) == bytes &&
+            memcmp(other->path, part->path, bytes) == 0 && other->modified_ns <= part->modified_ns)
+            return true;
+    }
+    for (struct file_part *other = parts->items; other < parts->items + parts->count; other++) {
+        if ((other->role == PART_LIVE || (is_temporary(other) && !is_temporary(part))) && part->size > 0 &&
+            part->modified_ns > floor_ns && is_start_of(part, other))
+            return true;
+    }
+    return false;
 }
 
 /* The ways in which a part can have a mark's file, in the order in which they are tried. */
@@ -274,10 +291,17 @@ enum match : uint8_t {
     MATCH_COUNT
 };
 
+static bool is_beside(const char *path, const char *other)
+{
+    const size_t bytes = (size_t)(basename(path) - path);
+
+    return bytes == (size_t)(basename(other) - other) && memcmp(path, other, bytes) == 0;
+}
+
 static bool may_match(const struct look *look, enum match match, struct file_part *part, const struct file_mark *mark)
 {
     const bool is_new = part->modified_ns > look->log->place.floor_ns;
-    const struct file_part *original = find_id(look->parts, mark->id);
+    struct file_part *original = find_id(look->parts, mark->id);
 
     /*
      * The mark of a file without a line has only its id. Once that file is out of sight, the next archive has it, or an
@@ -289,13 +313,20 @@ static bool may_match(const struct look *look, enum match match, struct file_par
                (original == nullptr || original->role == PART_HELD) &&
                (is_new || (file_part_open(part) &&
                            file_mark_start(&part->reader, &(struct file_mark){}, true) == FILE_HAS_NO_LINE));
+    /* Another program's log, such as worker-1 beside worker, may well begin with the same lines. */
+    if (match != MATCH_RENAMED && part->role == PART_STRANGER && part->id != mark->id &&
+        part->path[name_unpacked_bytes(part->path)] == '\0' &&
+        ((part->born_ns != 0 && part->born_ns <= look->log->place.floor_ns) ||
+         (match == MATCH_OVERTAKEN && is_beside(part->path, look->log->path))))
+        return false;
     switch (match) {
     case MATCH_RENAMED:
         return part->id == mark->id && part->role < PART_HELD;
     case MATCH_COPIED:
         return part->has_rotated_name && is_new;
     case MATCH_OVERTAKEN:
-        return part->has_rotated_name && is_new && original != nullptr;
+        return part->has_rotated_name && is_new && original != nullptr &&
+               (original->role != PART_LIVE || compare(original, (struct file_mark[]){*mark}, 0) != FILE_FITS);
     case MATCH_LIVE:
         return part->role == PART_LIVE &&
                (part->id == mark->id || (mark->done_bytes == 0 && mark->offset - mark->start >= FILE_SUM_BYTES));
@@ -357,7 +388,7 @@ static bool match_marks(struct look *look)
         in_sight |= part->role != PART_HELD ? 1U << part->number : 0;
         /* A file that may not be read is reported later. Any other failure would make a mark look lost. */
         if (part->reader.error != 0 && part->reader.error != EBADMSG &&
-            (part->reader.error != EACCES || part->role == PART_LIVE))
+            ((part->reader.error != EACCES && part->reader.error != ENOPKG) || part->role == PART_LIVE))
             parts->error = part->reader.error;
     }
     bool needs_more = false;

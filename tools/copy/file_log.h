@@ -24,6 +24,8 @@ struct file_log {
     uint64_t told_sum;    /* of the parts that could not be read at the last visit */
     uint64_t looked_scan; /* the last scan before that visit */
     uint64_t waits_ms;    /* since when a half line holds up the next part, or 0 */
+    bool has_seen_place;  /* this process has looked for one in the target */
+    bool was_open;        /* that place had a file which could still grow */
     bool has_half_line;   /* at the end of a part that the writer has left */
 
     /* From the scans. */
@@ -31,12 +33,14 @@ struct file_log {
     uint64_t scan_sum;          /* of the names, sizes and times that may belong to the log */
     uint64_t last_scan_sum;
     uint64_t changed_scan;
-    uint64_t packed_ns;    /* when PATH.gz was modified, or 0 */
+    uint64_t packed_ns; /* when an archive such as PATH.gz was modified, or 0 */
+    char packed_ending[sizeof ".zst"];
     unsigned argument;     /* that has found it */
     bool is_early;         /* the first scan has found it */
     bool has_named_parts;  /* an argument also matches a rotated file */
     bool has_told_of_twin; /* another file would share its topic */
     char *path;            /* absolute */
+    char *old_path;        /* the same name in logrotate's olddir, or null */
 };
 
 enum part_role : uint8_t {

@@ -1,48 +1,26 @@
 #include "tools/copy/file_reader.h"
 
-#include <isa-l/igzip_lib.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 #include <unistd.h>
 
 #include "service/base/clock.h"
 #include "service/base/crc.h"
+#include "tools/copy/file_unpacker.h"
 
 constexpr size_t CHUNK_BYTES = 64 << 10;
 
-struct gunzip {
-    struct inflate_state state;
-    uint64_t read_bytes;    /* of the file */
-    uint64_t window_offset; /* in the text */
-    uint8_t input[CHUNK_BYTES];
-};
-
-static void rewind_gzip(struct file_reader *reader)
-{
-    isal_inflate_init(&reader->gunzip->state);
-    reader->gunzip->state.crc_flag = ISAL_GZIP;
-    reader->gunzip->read_bytes = reader->gunzip->window_offset = reader->window.length = 0;
-}
-
 void file_reader_init(struct file_reader *reader, int fd, uint64_t size)
 {
-    char magic[3];
-
     *reader = (struct file_reader){fd, size};
-    if (pread(fd, magic, sizeof magic, 0) != sizeof magic || memcmp(magic, "\x1f\x8b\x08", sizeof magic) != 0)
-        return;
-    if ((reader->gunzip = malloc(sizeof *reader->gunzip)) != nullptr)
-        rewind_gzip(reader);
-    else
-        reader->error = ENOMEM;
+    reader->error = unpacker_open(fd, size, &reader->unpacker);
 }
 
 void file_reader_free(struct file_reader *reader)
 {
     buffer_free(&reader->window);
-    free(reader->gunzip);
-    reader->gunzip = nullptr;
+    unpacker_close(reader->unpacker);
+    reader->unpacker = nullptr;
 }
 
 static size_t read_file(struct file_reader *reader, void *to, size_t bytes, uint64_t offset)
@@ -54,60 +32,33 @@ static size_t read_file(struct file_reader *reader, void *to, size_t bytes, uint
     return (size_t)MAX(got, 0);
 }
 
-/* Adds text to the window. False at the end, which for a file that is still written lies in the middle of its data. */
-static bool inflate_some(struct file_reader *reader)
-{
-    struct gunzip *gunzip = reader->gunzip;
-    struct inflate_state *state = &gunzip->state;
-
-    if (state->avail_in == 0) {
-        state->next_in = gunzip->input;
-        state->avail_in = (uint32_t)read_file(reader, gunzip->input, CHUNK_BYTES, gunzip->read_bytes);
-        gunzip->read_bytes += state->avail_in;
-    }
-    const bool has_input = state->avail_in > 0;
-    if (state->block_state == ISAL_BLOCK_FINISH) {
-        /* Another gzip member can follow, or padding. */
-        if (!has_input || *state->next_in == 0)
-            return false;
-        isal_inflate_reset(state);
-        state->crc_flag = ISAL_GZIP;
-    }
-    state->avail_out = CHUNK_BYTES;
-    if ((state->next_out = buffer_reserve(&reader->window, CHUNK_BYTES)) == nullptr)
-        reader->error = ENOMEM;
-    else if (isal_inflate(state) != ISAL_DECOMP_OK)
-        reader->error = EBADMSG;
-    reader->window.length += CHUNK_BYTES - state->avail_out;
-    return has_input || state->avail_out < CHUNK_BYTES;
-}
-
 /* The result is valid until the next call. It is shorter than `bytes` only at the end of the text. */
 static struct walrus_slice read_text(struct file_reader *reader, uint64_t offset, size_t bytes)
 {
     struct buffer *window = &reader->window;
-    struct gunzip *gunzip = reader->gunzip;
 
-    if (gunzip == nullptr) {
+    if (reader->unpacker == nullptr) {
         if (buffer_reserve(window, MIN(bytes, reader->size - MIN(offset, reader->size)) + 1) == nullptr)
             reader->error = ENOMEM;
         return (struct walrus_slice){window->bytes,
                                      reader->error == 0 ? read_file(reader, window->bytes, bytes, offset) : 0};
     }
-    if (offset < gunzip->window_offset)
-        rewind_gzip(reader);
-    while (gunzip->window_offset + window->length < offset + bytes && reader->error == 0) {
-        /* The bytes before the offset stay for the next checksum, because gzip cannot seek back. */
+    if (offset < reader->window_offset) {
+        unpacker_rewind(reader->unpacker);
+        reader->window_offset = window->length = 0;
+    }
+    while (reader->window_offset + window->length < offset + bytes && reader->error == 0) {
+        /* The bytes before the offset stay for the next checksum, because an archive cannot seek back. */
         const size_t unwanted =
-            MIN(MAX(offset - gunzip->window_offset, FILE_SUM_BYTES), window->length + FILE_SUM_BYTES) - FILE_SUM_BYTES;
+            MIN(MAX(offset - reader->window_offset, FILE_SUM_BYTES), window->length + FILE_SUM_BYTES) - FILE_SUM_BYTES;
 
         if (unwanted > 0)
             memmove(window->bytes, window->bytes + unwanted, window->length -= unwanted);
-        gunzip->window_offset += unwanted;
-        if (!inflate_some(reader))
+        reader->window_offset += unwanted;
+        if (!unpacker_read(reader->unpacker, window, &reader->error))
             break;
     }
-    const size_t before = MIN(offset - gunzip->window_offset, window->length);
+    const size_t before = MIN(offset - reader->window_offset, window->length);
     return (struct walrus_slice){before > 0 ? window->bytes + before : window->bytes,
                                  MIN(bytes, window->length - before)};
 }
@@ -130,7 +81,7 @@ static uint64_t skip_zeros(struct file_reader *reader, uint64_t offset)
         offset += zeros;
         if (zeros < bytes)
             return offset;
-        if (reader->gunzip == nullptr)
+        if (reader->unpacker == nullptr)
             offset = (uint64_t)MAX(lseek(reader->fd, (off_t)offset, SEEK_DATA), (off_t)offset);
     }
 }
@@ -166,7 +117,7 @@ enum file_start file_mark_start(struct file_reader *reader, struct file_mark *ma
 
 void file_mark_end(struct file_reader *reader, struct file_mark *mark, bool takes_rest)
 {
-    if (reader->gunzip == nullptr && reader->size > mark->offset + CHUNK_BYTES) {
+    if (reader->unpacker == nullptr && reader->size > mark->offset + CHUNK_BYTES) {
         const struct walrus_slice text = read_text(reader, reader->size - CHUNK_BYTES, CHUNK_BYTES);
         const char *newline = text.length > 0 ? memrchr(text.data, '\n', text.length) : nullptr;
 

@@ -1,4 +1,4 @@
-/* file_reader.h - reads the lines of a plain or gzipped file, and knows a file again by its bytes. */
+/* file_reader.h - reads the lines of a plain or compressed file, and knows a file again by its bytes. */
 #ifndef WALRUS_TOOLS_FILE_READER_H
 #define WALRUS_TOOLS_FILE_READER_H
 
@@ -7,14 +7,15 @@
 constexpr size_t FILE_SUM_BYTES = 1024;    /* that each checksum of a mark covers, at most */
 constexpr size_t FILE_LINE_MAX = 16 << 20; /* a longer line becomes several entries */
 
-/* Offsets count the bytes of the text, also in a gzipped file. */
+/* Offsets count the bytes of the text, also in a compressed file. */
 struct file_reader {
     int fd;        /* borrowed */
     uint64_t size; /* what the file has gained since this was measured is left for later */
-    int error;     /* an errno; EBADMSG for damaged gzip data. The text then ends early */
+    int error;     /* an errno, or that of unpacker_read(). The text then ends early */
     bool has_cut;  /* a line was longer than FILE_LINE_MAX */
     struct buffer window;
-    struct gunzip *gunzip; /* null for a plain file */
+    uint64_t window_offset;    /* in the text of a compressed file */
+    struct unpacker *unpacker; /* null for a plain file */
 };
 
 void file_reader_init(struct file_reader *reader, int fd, uint64_t size);

@@ -40,7 +40,9 @@ static enum walrus_code fail_file(struct walrus_error *error, int number, const 
         return copy_fail_changed(error);
     if (number == ENOEXEC || number == EBADMSG)
         return service_fail(error, WALRUS_E_DAMAGED, number, "'%s' %s", path,
-                            number == ENOEXEC ? "is left out, because it is binary" : "has damaged gzip data");
+                            number == ENOEXEC ? "is left out, because it is binary" : "is a damaged archive");
+    if (number == ENOPKG)
+        return service_fail(error, WALRUS_E_IO, number, "cannot unpack '%s'; install the program that has made it", path);
     return service_fail(error, number == EACCES ? WALRUS_E_PERMISSION : WALRUS_E_IO, number, "cannot read '%s': %s",
                         path, number == ENODEV || number == EISDIR ? "it is not a regular file" : strerror(number));
 }
@@ -156,7 +158,7 @@ static void fill_or_send(void *item)
     if (part->reader.error != 0 && part->reader.error != EBADMSG)
         shipment->code = fail_file(&shipment->error, part->reader.error, part->path);
     /* The file may have been truncated and filled again since the look. */
-    else if (part->reader.gunzip == nullptr && file_find_mark(&part->reader, &before, 0) != FILE_FITS)
+    else if (part->reader.unpacker == nullptr && file_find_mark(&part->reader, &before, 0) != FILE_FITS)
         shipment->code = copy_fail_changed(&shipment->error);
     else
         shipment->code = copy_load_seal(shipment->load, shipment->route->copier->packs, &shipment->error);
@@ -167,7 +169,7 @@ static bool is_unfilled(const void *item)
     return ((const struct shipment *)item)->part != nullptr;
 }
 
-/* A rotated part is sent in one go, because gzip cannot go on in the middle. */
+/* A rotated part is sent in one go, because an archive cannot go on in the middle. */
 static enum walrus_code ship(struct visit *visit, struct file_part *part, bool takes_rest, struct walrus_error *error)
 {
     struct route *route = visit->route;
@@ -184,11 +186,11 @@ static enum walrus_code ship(struct visit *visit, struct file_part *part, bool t
         now->code = copy_target_protect(route, &now->error);
     }
     for (unsigned turn = 1; now->code == WALRUS_OK && now->load->count > 0; turn++) {
-        const bool is_at_end = part->reader.gunzip == nullptr && now->mark.offset == part->size;
+        const bool is_at_end = part->reader.unpacker == nullptr && now->mark.offset == part->size;
 
         route->is_behind =
             !is_at_end &&
-            ((turn == COPY_LOADS_PER_VISIT && part->role == PART_LIVE && part->reader.gunzip == nullptr) ||
+            ((turn == COPY_LOADS_PER_VISIT && part->role == PART_LIVE && part->reader.unpacker == nullptr) ||
              cli_stop_signal() != 0);
         both[1] = (struct shipment){route, part, &route->copier->loads[turn % 2], now->mark, takes_rest};
         if (!route->is_open && (now->code = file_route_settle(route, &now->error)) != WALRUS_OK)
@@ -249,7 +251,7 @@ static enum walrus_code copy_part(struct visit *visit, struct file_part *part, s
     if (start == FILE_IS_BINARY || (part->reader.error != 0 && part->reader.error != EBADMSG)) {
         const int number = start == FILE_IS_BINARY ? ENOEXEC : part->reader.error;
 
-        if (is_live || (number != ENOEXEC && number != EACCES))
+        if (is_live || (number != ENOEXEC && number != EACCES && number != ENOPKG))
             return fail_file(error, number, part->path);
         tell_unread(visit, part, number);
         return WALRUS_OK;
@@ -403,12 +405,16 @@ static enum walrus_code open_target(struct route *route, struct walrus_error *er
     const uint64_t floor_ns = log->has_named_parts && !route->copier->from_end ? 1 : argument->since_ns;
     enum walrus_code code = copy_target_open(route, false, error);
 
+    if (!log->has_seen_place && (code == WALRUS_OK || code == WALRUS_E_NOT_FOUND)) {
+        log->has_seen_place = true;
+        log->was_open = file_place_is_open(&log->place);
+    }
     if (code == WALRUS_E_NOT_FOUND) {
-        char path[PATH_MAX + sizeof ".gz"];
+        char path[PATH_MAX + sizeof log->packed_ending];
         struct file_part part;
         const bool is_packed = access(log->path, F_OK) != 0 && log->packed_ns > floor_ns;
 
-        (void)snprintf(path, sizeof path, "%s%s", log->path, is_packed ? ".gz" : "");
+        (void)snprintf(path, sizeof path, "%s%s", log->path, is_packed ? log->packed_ending : "");
         int number = file_part_stat(&part, AT_FDCWD, path);
         if (number == ENOENT)
             return code;

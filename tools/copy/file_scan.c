@@ -13,6 +13,7 @@
 #include "service/base/clock.h"
 #include "service/base/crc.h"
 #include "tools/copy/copy_names.h"
+#include "tools/copy/logrotate_rules.h"
 
 constexpr uint64_t DELETED_NS =
     600'000'000'000; /* for which a deleted file may fill the disk while the target is down */
@@ -106,6 +107,7 @@ static void begin_log(struct scan *scan, struct route *route)
     struct file_part part;
 
     route->origin = origin_of(log->path);
+    log->old_path = logrotate_old_path(log->path);
     log->argument = scan->argument;
     log->is_early = scan->copier->scan == 1;
     if (file_part_stat(&part, AT_FDCWD, log->path) != 0)
@@ -149,6 +151,7 @@ static void add_to_log(struct scan *scan, const char *path, const char *part_pat
             return;
         file_scan_release(log);
         free(log->path);
+        free(log->old_path);
         *log = (struct file_log){};
     }
     if (log != nullptr && log->path == nullptr && (log->path = strdup(path)) != nullptr)
@@ -160,8 +163,10 @@ static void add_to_log(struct scan *scan, const char *path, const char *part_pat
     route->scan = scan->copier->scan;
     log->scan_sum += crc64_sum(part->id + part->size + part->changed_ns, part_path, strlen(part_path));
     log->has_named_parts |= is_named && name_extends(path, part_path);
-    if (name_unpacked_bytes(part_path) == strlen(path) && !is_live && !is_excluded(scan, part_path))
+    if (name_unpacked_bytes(part_path) == strlen(path) && !is_live && !is_excluded(scan, part_path)) {
         log->packed_ns = part->modified_ns;
+        (void)snprintf(log->packed_ending, sizeof log->packed_ending, "%s", part_path + strlen(path));
+    }
     scan->has_match = true;
     scan->copier->has_found |= part_path[0] != '\0';
 }
@@ -207,12 +212,11 @@ static bool base_of(const char *path, size_t root_bytes, size_t cut, unsigned wa
 static void add_file(struct scan *scan, const char *path)
 {
     const bool has_name = is_named(scan, path);
-    const bool is_gzip = strcmp(path + name_unpacked_bytes(path), ".gz") == 0;
     struct buffer logs = {};
     char base[PATH_BYTES];
     struct file_part part;
 
-    (void)snprintf(base, sizeof base, "%.*s", (int)(is_gzip ? name_unpacked_bytes(path) : strlen(path)), path);
+    (void)snprintf(base, sizeof base, "%.*s", (int)name_unpacked_bytes(path), path);
     if (has_name ? !is_excluded(scan, base) : is_named(scan, base))
         buffer_append(&logs, base, strlen(base) + 1);
     for (size_t cut = 0; (cut = name_next_number(path, cut + 1)) != 0;) {

@@ -14,4 +14,6 @@ tool_sources += files(
   'file_reader.c',
   'file_route.c',
   'file_scan.c',
+  'file_unpacker.c',
+  'logrotate_rules.c',
 )

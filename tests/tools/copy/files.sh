@@ -74,8 +74,9 @@ packed() { rename "$@"; gzip "$1/app.log.$2"; }
 truncated() { cp -p "$1/app.log" "$1/app.log.$2"; : >"$1/app.log"; }
 dated() { mv "$1/app.log" "$1/app-2026-01-0$2.log"; gzip "$1/app-2026-01-0$2.log"; }
 olddir() { mkdir -p "$1/old"; mv "$1/app.log" "$1/old/app.log.$2"; [ "$argument" = '' ] || : >"$1/app.log"; }
+aside() { mv "$1/app.log" "$1/app.log-$2"; [ "$argument" = '' ] || : >"$1/app.log"; }
 link() { : >"$1.days/$2.log"; ln -sf "../$1.days/$2.log" "$1/app.log"; }
-for kind in rename packed truncated dated olddir link; do
+for kind in rename packed truncated dated olddir aside link; do
     for argument in app.log '*.log' ''; do
         begin "$kind${#argument}"
         [ $kind != link ] || { mkdir "$into.days"; link "$into" 0; }
@@ -89,6 +90,133 @@ for kind in rename packed truncated dated olddir link; do
         lists app.log
     done
 done
+
+# ---- archives of each format: one that the copy stands in, one that it has never seen, an empty and a damaged one
+for packer in "gzip gz" "zstd zst" "xz xz" "bzip2 bz2"; do
+    read -r packer ending <<<"$packer"
+    command -v "$packer" >/dev/null || leave_out "$packer is missing" || continue
+    pack() { rename "$into" "$1"; "$packer" -1 <"$into/app.log.$1" >"$into/app.log.$1.$ending"; settle "$1"; }
+    settle() { touch -r "$into/app.log.$1" "$into/app.log.$1.$ending"; rm "$into/app.log.$1"; }
+    begin "by-$packer"
+    add "$into/app.log" "$(seq 200000)"
+    copy "$into"
+    add "$into/app.log" "$(seq 200001 400000)"
+    pack 1
+    add "$into/app.log" 400001
+    pack 2
+    touch -d "@$((clock += 100))" "$into/app.log"
+    pack 3
+    add "$into/app.log" 400002
+    copy "$into"
+    copy "$into"
+    expect "the lines through $packer" "$(seq 400002 | cksum)" "$(hub cat "$into/app.log" | cksum)"
+    lists app.log
+    add "$into/app.log" "$(seq 1000)"
+    pack 4
+    printf XXXXXXXX | dd of="$into/app.log.4.$ending" bs=1 seek=100 conv=notrunc status=none
+    ends 65 "$into"
+    said "missed"
+done
+if command -v xz >/dev/null; then
+    begin no-program
+    add no-program/app.log 1
+    copy no-program
+    rename no-program 1
+    add no-program/app.log 2
+    rename no-program 2
+    xz no-program/app.log.2
+    PATH=/nowhere "$WALRUS" copy --files --to hub --into no-program no-program 2>said
+    expect "an archive without its program" 65 $?
+    said "cannot unpack"
+    copy no-program
+    has app.log "1 2"
+fi
+
+# ---- renamecopy, seen in the middle of its copy
+begin renamecopy
+add renamecopy/app.log 1
+copy renamecopy
+add renamecopy/app.log 2 3
+rename renamecopy tmp
+add renamecopy/app.log.1 1 2
+add renamecopy/app.log 4
+copy renamecopy
+add renamecopy/app.log.1 3
+rm renamecopy/app.log.tmp
+copy renamecopy
+has app.log "1 2 3 4"
+lists app.log
+
+# ---- logrotate's rules name an olddir elsewhere; nothing else shows that an empty file was filled and truncated
+if { is_root && [ -d /etc/logrotate.d ]; } || leave_out "another olddir needs root and logrotate"; then
+    begin far
+    mkdir rules far-old other-old
+    cat >rules/far <<END
+$PWD/other/*.log {
+    olddir $PWD/other-old
+}
+/var/log/none "$PWD/far/*.log"
+{
+    postrotate
+        {
+        olddir $PWD/other-old
+        }
+    endscript
+    olddir $PWD/far-old/
+}
+END
+    ruled() {
+        unshare -m sh -c 'mount --bind rules /etc/logrotate.d && exec "$@"' - \
+            "$WALRUS" copy --files --to hub --into far far/app.log 2>said || fail "with an olddir: $(<said)"
+    }
+    : >far/app.log
+    ruled
+    add other-old/app.log.1 other
+    for round in 1 2; do
+        add far/app.log $round
+        cp -p far/app.log far-old/app.log.$round
+        : >far/app.log
+    done
+    add far/app.log 3
+    ruled
+    has app.log "1 2 3"
+fi
+
+# ---- logs whose names differ by a number keep their own lines, also if they begin alike
+begin siblings
+for name in worker worker-1 worker_2; do add siblings/$name banner "$name"; done
+copy siblings
+add siblings/worker "a long line"
+add siblings/worker-3 banner
+copy siblings
+add siblings/worker-1 more
+mv siblings/worker siblings/worker.1
+add siblings/worker banner "the next file"
+copy siblings
+: >siblings/worker
+add siblings/worker-3 3
+ends 65 siblings
+said "worker: missed any lines after byte"
+lists "worker worker-1 worker-3 worker_2"
+has worker "banner worker a long line banner the next file"
+has worker-1 "banner worker-1 more"
+has worker-3 "banner 3"
+has worker_2 "banner worker_2"
+
+# ---- a log that has left no file is told once, also if another has come
+begin vanished
+for name in a b c; do add vanished/$name 1; done
+copy vanished
+mv vanished/b vanished/b.1
+copy vanished
+rm vanished/b.1
+copy vanished
+add vanished/a 2
+mv vanished/a moved
+add vanished/d 1
+ends 65 vanished
+said "missed any new lines of 1 of the last run's logs"
+copy vanished
 
 # ---- more rotations than a place has marks; a late writer; a half line that nobody finishes
 begin many
@@ -157,15 +285,15 @@ has app.log 2
 
 # ---- more files that are named like rotations, and still written, than a place has marks
 begin crowd
-for file in crowd/worker{,-{1..9}}; do echo "old $file" >"$file"; done
-touch -r crowd/worker-9 crowd/*
+for file in crowd/worker{,.{1..9}}; do echo "old $file" >"$file"; done
+touch -r crowd/worker.9 crowd/*
 copy crowd
 expect "the lines of files with equal times" 10 "$(hub cat crowd/worker | wc -l)"
 sleep 0.02
-for file in crowd/worker{,-{1..9}}; do echo new >>"$file"; done
+for file in crowd/worker{,.{1..9}}; do echo new >>"$file"; done
 ends 65 crowd
 said "is named like a rotation of '$PWD/crowd/worker'"
-copy crowd --exclude 'worker-*'
+copy crowd --exclude 'worker.*'
 expect "their first lines" 10 "$(hub cat crowd/worker | grep -c old)"
 
 # ---- --from-end is for the first start only

@@ -1,0 +1,225 @@
+#include "tools/copy/file_unpacker.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <isa-l/igzip_lib.h>
+#include <signal.h>
+#include <spawn.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/wait.h>
+#include <unistd.h>
+#include <zstd.h>
+
+constexpr size_t CHUNK_BYTES = 64 << 10;
+
+/* Fills `text`, and returns false at the end. */
+typedef bool unpack_function(struct unpacker *unpacker, ZSTD_outBuffer *text, int *error);
+
+struct format {
+    const char *magic;
+    unpack_function *unpack;
+    const char *program;
+};
+
+struct unpacker {
+    const struct format *format;
+    int fd;
+    uint64_t size;
+    uint64_t read_bytes; /* of the file */
+    bool has_begun;
+    ZSTD_inBuffer input;
+    struct inflate_state gzip;
+    ZSTD_DStream *zstd;
+    pid_t process; /* or 0 */
+    int process_fd;
+    uint8_t bytes[CHUNK_BYTES];
+};
+
+/* ---- libraries ---- */
+
+/* False if no input is left. */
+static bool fill_input(struct unpacker *unpacker, int *error)
+{
+    if (unpacker->input.pos == unpacker->input.size) {
+        const ssize_t got = pread(unpacker->fd, unpacker->bytes, MIN(CHUNK_BYTES, unpacker->size - unpacker->read_bytes),
+                                  (off_t)unpacker->read_bytes);
+
+        if (got < 0)
+            *error = errno;
+        unpacker->input = (ZSTD_inBuffer){unpacker->bytes, (size_t)MAX(got, 0)};
+        unpacker->read_bytes += unpacker->input.size;
+    }
+    return unpacker->input.pos < unpacker->input.size;
+}
+
+static bool unpack_gzip(struct unpacker *unpacker, ZSTD_outBuffer *text, int *error)
+{
+    struct inflate_state *state = &unpacker->gzip;
+    const bool has_input = fill_input(unpacker, error);
+
+    if (!unpacker->has_begun || state->block_state == ISAL_BLOCK_FINISH) {
+        /* Another gzip member can follow, or padding. */
+        if (!has_input || unpacker->bytes[unpacker->input.pos] == 0)
+            return false;
+        (unpacker->has_begun ? isal_inflate_reset : isal_inflate_init)(state);
+        state->crc_flag = ISAL_GZIP;
+        unpacker->has_begun = true;
+    }
+    state->next_in = unpacker->bytes + unpacker->input.pos;
+    state->avail_in = (uint32_t)(unpacker->input.size - unpacker->input.pos);
+    state->next_out = text->dst;
+    state->avail_out = (uint32_t)text->size;
+    if (isal_inflate(state) != ISAL_DECOMP_OK)
+        *error = EBADMSG;
+    unpacker->input.pos = unpacker->input.size - state->avail_in;
+    text->pos = text->size - state->avail_out;
+    return has_input || text->pos > 0;
+}
+
+static bool unpack_zstd(struct unpacker *unpacker, ZSTD_outBuffer *text, int *error)
+{
+    const bool has_input = fill_input(unpacker, error);
+
+    if (unpacker->zstd == nullptr && (unpacker->zstd = ZSTD_createDStream()) == nullptr)
+        *error = ENOMEM;
+    else if ((has_input || unpacker->has_begun) &&
+             ZSTD_isError(ZSTD_decompressStream(unpacker->zstd, text, &unpacker->input)))
+        *error = EBADMSG;
+    /* Without input, only a call that has given text can leave more. The library takes idle calls for a fault. */
+    unpacker->has_begun = text->pos > 0;
+    return has_input || text->pos > 0;
+}
+
+/* ---- programs ---- */
+
+/* It blocks all signals, because one that is meant for the copier must not look like damage. Returns 0 or an errno. */
+static int start_program(struct unpacker *unpacker)
+{
+    char *const words[] = {(char *)unpacker->format->program, "-dc", nullptr};
+    posix_spawn_file_actions_t actions;
+    posix_spawnattr_t attributes;
+    sigset_t signals;
+    int ends[2];
+
+    if (lseek(unpacker->fd, 0, SEEK_SET) != 0 || pipe2(ends, O_CLOEXEC) != 0)
+        return errno;
+    (void)sigfillset(&signals);
+    (void)posix_spawnattr_init(&attributes);
+    (void)posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGMASK);
+    (void)posix_spawnattr_setsigmask(&attributes, &signals);
+    (void)posix_spawn_file_actions_init(&actions);
+    int error = ENOMEM;
+    if (posix_spawn_file_actions_adddup2(&actions, unpacker->fd, STDIN_FILENO) == 0 &&
+        posix_spawn_file_actions_adddup2(&actions, ends[1], STDOUT_FILENO) == 0 &&
+        posix_spawn_file_actions_addopen(&actions, STDERR_FILENO, "/dev/null", O_WRONLY, 0) == 0)
+        error = posix_spawnp(&unpacker->process, words[0], &actions, &attributes, words, environ);
+    (void)posix_spawn_file_actions_destroy(&actions);
+    (void)posix_spawnattr_destroy(&attributes);
+    close(ends[1]);
+    unpacker->process_fd = ends[0];
+    if (error != 0) {
+        close(ends[0]);
+        unpacker->process = 0;
+    }
+    return error == ENOENT ? ENOPKG : error;
+}
+
+/* Returns its wait status. */
+static int reap_program(struct unpacker *unpacker)
+{
+    int status = -1;
+
+    close(unpacker->process_fd);
+    (void)TEMP_FAILURE_RETRY(waitpid(unpacker->process, &status, 0));
+    unpacker->process = 0;
+    return status;
+}
+
+static bool unpack_by_program(struct unpacker *unpacker, ZSTD_outBuffer *text, int *error)
+{
+    if (!unpacker->has_begun)
+        *error = start_program(unpacker);
+    unpacker->has_begun = true;
+    if (unpacker->process == 0)
+        return false;
+    const ssize_t got = TEMP_FAILURE_RETRY(read(unpacker->process_fd, text->dst, text->size));
+    if (got > 0) {
+        text->pos = (size_t)got;
+        return true;
+    }
+    const int status = reap_program(unpacker);
+    if (status != 0 || got < 0)
+        *error = WIFEXITED(status) && got == 0 ? EBADMSG : EIO;
+    return false;
+}
+
+/* ---- the whole ---- */
+
+/* In a magic, ? stands for any byte. */
+static const struct format formats[] = {
+    {"\x1f\x8b\x08", unpack_gzip},
+    {"\x28\xb5\x2f\xfd", unpack_zstd},
+    {"\x50\x2a\x4d\x18", unpack_zstd}, /* pzstd begins with a frame to skip */
+    {"\3757zXZ", unpack_by_program, "xz"},
+    {"BZh?1AY&SY", unpack_by_program, "bzip2"},
+    {"BZh?\x17rE8P\x90", unpack_by_program, "bzip2"}, /* of an empty file */
+    {"\x04\x22\x4d\x18", unpack_by_program, "lz4"},
+};
+
+int unpacker_open(int fd, uint64_t size, struct unpacker **made)
+{
+    char head[16] = "";
+
+    *made = nullptr;
+    (void)!pread(fd, head, sizeof head, 0);
+    for (const struct format *format = formats; format < formats + sizeof formats / sizeof *formats; format++) {
+        size_t same = 0;
+
+        while (format->magic[same] != '\0' && (format->magic[same] == head[same] || format->magic[same] == '?'))
+            same++;
+        if (format->magic[same] != '\0')
+            continue;
+        if ((*made = calloc(1, sizeof **made)) == nullptr)
+            return ENOMEM;
+        (*made)->format = format;
+        (*made)->fd = fd;
+        (*made)->size = size;
+        break;
+    }
+    return 0;
+}
+
+void unpacker_rewind(struct unpacker *unpacker)
+{
+    if (unpacker->process != 0) {
+        (void)kill(unpacker->process, SIGKILL);
+        (void)reap_program(unpacker);
+    }
+    (void)ZSTD_freeDStream(unpacker->zstd);
+    unpacker->zstd = nullptr;
+    unpacker->input = (ZSTD_inBuffer){};
+    unpacker->read_bytes = 0;
+    unpacker->has_begun = false;
+}
+
+void unpacker_close(struct unpacker *unpacker)
+{
+    if (unpacker != nullptr)
+        unpacker_rewind(unpacker);
+    free(unpacker);
+}
+
+bool unpacker_read(struct unpacker *unpacker, struct buffer *text, int *error)
+{
+    ZSTD_outBuffer room = {buffer_reserve(text, CHUNK_BYTES), CHUNK_BYTES};
+
+    if (room.dst == nullptr) {
+        *error = ENOMEM;
+        return false;
+    }
+    const bool goes_on = unpacker->format->unpack(unpacker, &room, error);
+    text->length += room.pos;
+    return goes_on;
+}
