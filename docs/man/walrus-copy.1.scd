@@ -78,7 +78,7 @@ that, and its old copy stays.
 In a directory, the command leaves out two more kinds of topics, and says so. Name such a topic to copy it anyway.
 
 - An archive that has replaced a topic whose lines are copied: _app.log.1.gz_, if _app.log.1_ was there while it was written and
-  was then deleted. Once the source has forgotten that topic, an archive that the copy has not seen yet is copied as it is.
+  was then deleted. So is the _app.log.1_ that logrotate's _renamecopy_ makes of _app.log.tmp_. Once the source has forgotten that topic, an archive that the copy has not seen yet is copied as it is.
 - A copy whose lines have come from the target, so two logs can copy to each other.
 
 If the target's topic is rotated, a new one continues the copy. If it gets another name or is deleted, the copy starts again with the source's first

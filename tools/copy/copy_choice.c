@@ -172,9 +172,41 @@ enum walrus_code copy_choice_holders(struct route *route, struct walrus_error *e
 
 /* ---- archives ---- */
 
+static bool is_packed(const char *name)
+{
+    return name[name_unpacked_bytes(name)] != '\0';
+}
+
+/* The copied name of which this one is named like a rotation, or null. */
+static const struct route *find_log(const struct route *route)
+{
+    const struct route *log = nullptr;
+
+    for (size_t cut = 0; log == nullptr && (cut = name_next_number(route->name, cut + 1)) != 0;) {
+        HASH_FIND(hh, route->copier->routes, route->name, cut, log);
+        log = log != nullptr && name_extends(log->name, route->name) && strcmp(route->name + cut, ".tmp") != 0 ? log
+                                                                                                               : nullptr;
+    }
+    return log;
+}
+
+/* logrotate's renamecopy makes an archive that is not packed. */
 static bool is_archive(const struct route *route)
 {
-    return !route->is_named && !route->is_rotation && route->name[name_unpacked_bytes(route->name)] != '\0';
+    return !route->is_named && !route->is_rotation && (is_packed(route->name) || find_log(route) != nullptr);
+}
+
+/* The rotation NAME.tmp of which renamecopy has made this topic: it was there at the creation, and is as long. */
+static const struct deleted_topic *find_temporary(const struct copier *copier, const char *name,
+                                                  const struct walrus_name_holder *copy)
+{
+    for (const struct deleted_topic *deleted = copier->deleted; deleted != nullptr; deleted = deleted->hh.next) {
+        if (name_extends(deleted->base, deleted->name) && strcmp(deleted->name + strlen(deleted->base), ".tmp") == 0 &&
+            name_extends(deleted->base, name) && deleted->row.next_sequence == copy->next_sequence &&
+            deleted->row.named_ns <= copy->created_ns && copy->created_ns <= deleted->deleted_ns)
+            return deleted;
+    }
+    return nullptr;
 }
 
 /* As logrotate renames app.log.1.gz to app.log.2.gz. */
@@ -192,6 +224,8 @@ static const struct deleted_topic *find_original(const struct route *route, cons
 {
     const size_t bytes = name_unpacked_bytes(route->name);
 
+    if (!is_packed(route->name))
+        return find_temporary(route->copier, route->name, archive);
     for (const struct deleted_topic *deleted = route->copier->deleted; deleted != nullptr; deleted = deleted->hh.next) {
         const bool has_name = is_shifted(route, archive) ? name_shape(deleted->name) == name_shape(route->name)
                                                          : strncmp(deleted->name, route->name, bytes) == 0;
@@ -200,7 +234,7 @@ static const struct deleted_topic *find_original(const struct route *route, cons
             (is_shifted(route, archive) || deleted->name[bytes] == '\0') &&
             deleted->row.named_ns <= archive->created_ns &&
             MAX(archive->created_ns, route->info->appended_ns) <= deleted->deleted_ns)
-            return deleted;
+            return find_temporary(route->copier, deleted->name, &deleted->row) ?: deleted;
     }
     return nullptr;
 }
@@ -209,10 +243,13 @@ static const struct deleted_topic *find_original(const struct route *route, cons
 static bool may_get_original(struct route *route)
 {
     const uint64_t now_ns = realtime_ns();
-    char name[WALRUS_NAME_MAX + 1];
+    char name[WALRUS_NAME_MAX + sizeof ".tmp"];
     struct walrus_node node;
 
-    (void)snprintf(name, sizeof name, "%.*s", (int)name_unpacked_bytes(route->name), route->name);
+    if (is_packed(route->name))
+        (void)snprintf(name, sizeof name, "%.*s", (int)name_unpacked_bytes(route->name), route->name);
+    else
+        (void)snprintf(name, sizeof name, "%s.tmp", find_log(route)->name);
     return now_ns - MAX(route->info->created_ns, route->info->appended_ns) < PACKER_RESTS_NS &&
            now_ns - route->info->created_ns < PACKER_RUNS_NS &&
            service_lookup(route->copier->source, name, &node, &(struct walrus_error){}) == WALRUS_OK;
@@ -332,6 +369,7 @@ enum walrus_code copy_choice_decide(struct route *route, const struct walrus_nam
     if (!is_archive(route) || copy_place_mark_of(&route->place, newest) != nullptr)
         return WALRUS_OK;
     /* logrotate removes its oldest archive. */
-    route->waits = !newest->is_current;
-    return route->waits ? WALRUS_OK : decide_archive(route, *newest, error);
+    route->waits =
+        !newest->is_current && (is_packed(route->name) || find_temporary(copier, route->name, newest) != nullptr);
+    return newest->is_current ? decide_archive(route, *newest, error) : WALRUS_OK;
 }

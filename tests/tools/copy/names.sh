@@ -73,6 +73,21 @@ copy zipped --exclude '*.tmp'
 said "only in its archive"
 lists zipped "app.log app.log-20270105.gz app.log.1.gz day-1"
 
+# ---- logrotate's renamecopy; a topic that is only named like its result is copied
+for rule in nocompress compress; do
+    mkdir mnt/$rule
+    printf '%s {\nsu %s %s\nrotate 3\ncreate\nrenamecopy\n%s\n}\n' "$WORK/mnt/$rule/app" "$(id -un)" "$(id -gn)" $rule >rule
+    echo other >>mnt/$rule/app.77
+    for day in 1 2 3 4 5; do
+        echo $day >>mnt/$rule/app
+        logrotate --force --state state rule || fail "logrotate"
+        ((day == 2)) || copy $rule
+        ((day != 4)) || web topic purge --all >/dev/null
+    done
+    lists $rule "app app.77"
+    has $rule/app "1 2 3 4 5"
+done
+
 # ---- a removed log is finished, unless it went before the copy began or is gone for good
 mkdir mnt/removed
 echo 1 | tee -a mnt/removed/{early,ended,again} >>mnt/removed/purged
