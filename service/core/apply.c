@@ -158,8 +158,8 @@ __attribute__((noinline)) static enum walrus_code configure_topic(const struct m
 __attribute__((noinline)) static enum walrus_code note_reader(struct walrus_log *log, const struct mutation *mutation)
 {
     struct walrus_nonblock_reader reader = {.pid = (uint32_t)mutation->id,
-                                            .time_ns = mutation->stamp.time_ns != 0 ? mutation->stamp.time_ns
-                                                                                    : realtime_ns(),
+                                            .time_ns =
+                                                mutation->stamp.time_ns != 0 ? mutation->stamp.time_ns : realtime_ns(),
                                             .first_sequence = mutation->sequence};
     (void)snprintf(reader.program, sizeof reader.program, "%s", mutation->has_detail ? mutation->detail : "");
     walrus_nonblock_note(log, mutation->topic->id, mutation->name, &reader);

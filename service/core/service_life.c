@@ -6,7 +6,6 @@
 #include <string.h>
 #include <unistd.h>
 
-
 #include "service/base/gate.h"
 #include "service/core/holders.h"
 #include "service/core/points.h"

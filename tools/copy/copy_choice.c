@@ -184,8 +184,9 @@ static const struct route *find_log(const struct route *route)
 
     for (size_t cut = 0; log == nullptr && (cut = name_next_number(route->name, cut + 1)) != 0;) {
         HASH_FIND(hh, route->copier->routes, route->name, cut, log);
-        log = log != nullptr && name_extends(log->name, route->name) && strcmp(route->name + cut, ".tmp") != 0 ? log
-                                                                                                               : nullptr;
+        log = log != nullptr && name_extends(log->name, route->name) && strcmp(route->name + cut, ".tmp") != 0
+                  ? log
+                  : nullptr;
     }
     return log;
 }

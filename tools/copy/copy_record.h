@@ -19,8 +19,9 @@ bool copy_record_read(struct copier *copier, struct walrus_error *error);
 void copy_record_write(struct copier *copier, unsigned argument, uint64_t time_ns);
 
 /*
- * Keeps the number of plain logs that can still grow, and reports it if fewer of them were found at the start. A log that
- * has left no file has no route, and a credential that can only write cannot list the target's topics to find its name.
+ * Keeps the number of plain logs that can still grow, and reports it if fewer of them were found at the start. A log
+ * that has left no file has no route, and a credential that can only write cannot list the target's topics to find its
+ * name.
  */
 void copy_record_count_logs(struct copier *copier);
 

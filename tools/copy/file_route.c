@@ -42,7 +42,8 @@ static enum walrus_code fail_file(struct walrus_error *error, int number, const 
         return service_fail(error, WALRUS_E_DAMAGED, number, "'%s' %s", path,
                             number == ENOEXEC ? "is left out, because it is binary" : "is a damaged archive");
     if (number == ENOPKG)
-        return service_fail(error, WALRUS_E_IO, number, "cannot unpack '%s'; install the program that has made it", path);
+        return service_fail(error, WALRUS_E_IO, number, "cannot unpack '%s'; install the program that has made it",
+                            path);
     return service_fail(error, number == EACCES ? WALRUS_E_PERMISSION : WALRUS_E_IO, number, "cannot read '%s': %s",
                         path, number == ENODEV || number == EISDIR ? "it is not a regular file" : strerror(number));
 }

@@ -43,8 +43,8 @@ struct unpacker {
 static bool fill_input(struct unpacker *unpacker, int *error)
 {
     if (unpacker->input.pos == unpacker->input.size) {
-        const ssize_t got = pread(unpacker->fd, unpacker->bytes, MIN(CHUNK_BYTES, unpacker->size - unpacker->read_bytes),
-                                  (off_t)unpacker->read_bytes);
+        const ssize_t got = pread(unpacker->fd, unpacker->bytes,
+                                  MIN(CHUNK_BYTES, unpacker->size - unpacker->read_bytes), (off_t)unpacker->read_bytes);
 
         if (got < 0)
             *error = errno;

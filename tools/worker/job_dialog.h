@@ -37,14 +37,14 @@ struct job_dialog {
     char delimiter;
     bool has_answered; /* this process, for any job */
     bool reads_ahead;
-    size_t step_bytes;        /* that the next step should have */
+    size_t step_bytes; /* that the next step should have */
     uint64_t step_began_ns;
     struct walrus_slice text; /* of this job */
     size_t sent_bytes;
     size_t step_start, step_end; /* in the text */
     size_t given;                /* the lines before that end */
-    size_t asked;         /* its lines; 0 for a command that is no coprocess */
-    pthread_mutex_t lock; /* for the rest, and for the bytes of the output */
+    size_t asked;                /* its lines; 0 for a command that is no coprocess */
+    pthread_mutex_t lock;        /* for the rest, and for the bytes of the output */
     enum dialog_phase phase;
     size_t answered;
     size_t proved;       /* of those, by the end of a step */

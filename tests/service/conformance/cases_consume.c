@@ -299,7 +299,8 @@ void test_reports(void **state)
     place_cursor(topic, NULL, 1);
     place_cursor(topic, "g", 3);
     place_cursor(other, "g", 2);
-    service_note_consumer(topic, "g", &(struct service_last_consumer){.program = "scp", .pid = 77, .first_sequence = 2});
+    service_note_consumer(topic, "g",
+                          &(struct service_last_consumer){.program = "scp", .pid = 77, .first_sequence = 2});
     OK(service_cursor_list(topic, tally_cursor, &tally, &error));
     expect_tally(&tally, (struct tally){0, 2, 4, 0});
     OK(service_topic_reports(service, names, 4, &reader, &error));
