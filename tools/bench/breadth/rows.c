@@ -31,6 +31,10 @@ const char breadth_functions[] =
     " many/* | walrus batch; }\n"
     /* In a virtual machine, memory that was unused costs many times as much. Only the baseline's file is deleted. */
     "warm() { dd if=/dev/zero of=warm bs=160k count=$((N / 1000)) status=none; rm warm; }\n"
+    "packed() { walrus produce --sync $T log; walrus compress $T; }\n"
+    /* A pipe syncs its results, so its baseline does too. */
+    "piped_by() { walrus pipe -g $T short $T \"$@\"; }\n"
+    "alone() { \"$@\" short >plain/$T || [ $? = 1 ]; sync plain/$T; }\n"
     "stored() { walrus cat $T | cmp - $1; }\n"
     "repeat() { for ((i = 0; i < $1; i++)); do \"${@:2}\"; done; }\n"
     "say() { echo a line of some length >>$1; }\n"
@@ -83,11 +87,17 @@ const char breadth_functions[] =
 
 const struct breadth_row breadth_rows[] = {
     {"append-short", FILES, "a file", "warm", "cat short >>mnt/$T", "cat short >>plain/$T", "stored short"},
+    {"append-synced", FILES, "a file", "warm", "cat short >>mnt/$T; sync mnt/$T", "cat short >>plain/$T; sync plain/$T",
+     "stored short"},
     {"append-long", FILES, "a file", "warm", "cat long >>mnt/$T", "cat long >>plain/$T", "stored long"},
     {"echo", FILES, "a file", NULL, "repeat $((N / 2000)) say mnt/$T", "repeat $((N / 2000)) say plain/$T",
      "stored plain/$T"},
     {"read-short", FILES, "a file", "once store short", "cat mnt/short", "cat short", NULL},
     {"read-long", FILES, "a file", "once store long", "cat mnt/long", "cat long", NULL},
+    {"sed-packed", FILES, "a file", "packed; warm", "sed -n /POST/p mnt/$T", "sed -n /POST/p log", NULL},
+    {"cat-packed", FILES, "a file", "packed", "cat mnt/$T", "cat log", NULL},
+    {"cat-second", FILES, "a file", "packed; warm; cat mnt/$T", "cat mnt/$T", "cat log", NULL},
+    {"cat-third", FILES, "a file", "packed; cat mnt/$T; sleep 0.1; cat mnt/$T; sleep 0.1", "cat mnt/$T", "cat log", NULL},
     {"records", FILES, "awk", "once store short", "cat mnt/.records/short", "as_json",
      "[ $(wc -l <mnt/.records/short) = $N ]"},
     {"drain", FILES, "cat of the topic", "walrus produce --sync $T short; once store short", "cat mnt/.drain/$T",
@@ -123,6 +133,8 @@ const struct breadth_row breadth_rows[] = {
 
     {"produce-short", COMMANDS, "cat >> a file", "warm", "walrus produce $T short", "cat short >>plain/$T",
      "stored short"},
+    {"produce-synced", COMMANDS, "cat >> a file", "warm", "walrus produce --sync $T short",
+     "cat short >>plain/$T; sync plain/$T", "stored short"},
     {"produce-long", COMMANDS, "cat >> a file", "warm", "walrus produce $T long", "cat long >>plain/$T", "stored long"},
     {"produce-partitions", COMMANDS, "one topic", "partitions $T; warm", "walrus produce --key-separator , $T short",
      "walrus produce --key-separator , $T.one short", "[ $(walrus cat $T | wc -l) = $N ]"},
@@ -136,6 +148,11 @@ const struct breadth_row breadth_rows[] = {
      "walrus cat short", "[ -z \"$(walrus consume $T)\" ]"},
     {"pipe", COMMANDS, "sed between files", "once store short", "walrus pipe -g $T short $T sed s/s/S/",
      "sed s/s/S/ short >plain/$T", "stored plain/$T"},
+    {"pipe-grep", COMMANDS, "grep between files", "once store short; warm", "piped_by grep ,no", "alone grep ,no",
+     "stored plain/$T"},
+    {"pipe-awk", COMMANDS, "awk between files", "once store short; warm", "piped_by awk -F, '{ print $2 }'",
+     "alone awk -F, '{ print $2 }'", "stored plain/$T"},
+    {"pipe-cat", COMMANDS, "cat between files", "once store short; warm", "piped_by cat", "alone cat", "stored short"},
     {"grep", COMMANDS, "grep -F", "once store short", "walrus grep -F ,no short", "grep -F ,no short | cat", NULL},
     {"grep-merge", COMMANDS, "no --merge", "once store_parts", "walrus grep --merge ,no parts", "walrus grep ,no parts",
      "cmp <(ours | sort) <(theirs | sort)"},
