@@ -169,6 +169,9 @@ class Log:
             with open(archive, "xb") as file:
                 file.write(gzip.compress(source.read_bytes()))
                 file.flush()
+                # gzip and logrotate keep the time, by which a copy orders the files.
+                status = source.stat()
+                os.utime(file.fileno(), ns=(status.st_atime_ns, status.st_mtime_ns))
                 os.fsync(file.fileno())
 
         source, archive = self.rotated(1), self.rotated("1.gz")
