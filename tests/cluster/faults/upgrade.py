@@ -102,7 +102,7 @@ class Upgrade(unittest.TestCase):
         node.walrus("topic", "create", "--retention", "all", name)
         node.walrus("produce", name, input="first\n")
         node.walrus("consume", "--exec", "true", name)
-        node.walrus("topic", "rename", name, f"{name}.old")
+        node.walrus("topic", "rename", name, f"{name}.aside")
         node.walrus("produce", name, input="second\n")
         return next(line for line in node.walrus("topic", "config", name).split() if line.startswith("retention="))
 
@@ -126,6 +126,10 @@ class Upgrade(unittest.TestCase):
             wait_until(lambda: "too far behind" in node.messages_of_this_run(), f"node {node.id} copies from a peer")
 
         first, *others, last = cluster.nodes
+        first.walrus("produce", "kept", input="read\nunread\n")
+        first.walrus("consume", "-n", 1, "kept")
+        first.walrus("topic", "rename", "kept", "kept.old")
+        first.walrus("produce", "kept", input="new\n")
         restart_far_behind(first, WALRUS)
         first.lead()
         for node in others:
@@ -145,6 +149,7 @@ class Upgrade(unittest.TestCase):
             restart(node, WALRUS, Node.kill)
         self.assert_stays_out(cluster.prepare(9))
         self.assertNotEqual(self.rename(first, "late"), "retention=all")
+        self.assertEqual(first.walrus("consume", "kept"), "unread\nnew\n")
         self.assertEqual([(status["level"], len(status["nodes"])) for status in map(Node.status, cluster.nodes)],
                          [(NEWEST_LEVEL, len(cluster.nodes))] * len(cluster.nodes))
         for each in files:
