@@ -107,8 +107,8 @@ static bool read_pages(struct request *request, bool may_wait)
         return false;
     }
     /*
-     * Such a reader cannot go on at the first entry left, because its offsets would shift under a mapping. One that only
-     * a guess has put into the cache fails instead, so that no guess keeps or delivers a trimmed entry.
+     * Such a reader cannot go on at the first entry left, because its offsets would shift under a mapping. One that
+     * only a guess has put into the cache fails instead, so that no guess keeps or delivers a trimmed entry.
      */
     if (!node->reads_cached) {
         service_topic_linger(file->topic, WALRUS_LINGER_TRIMS);

@@ -76,13 +76,6 @@ enum walrus_code open_file_await_settings(struct open_file *file, bool is_remote
     return code;
 }
 
-void open_file_refresh_settings(struct open_file *file, enum read_mode mode)
-{
-    if (open_file_read_settings(file, mode, NULL) != WALRUS_OK) {
-        (void)open_file_read_settings(file, READ_NO_WAIT, NULL);
-    }
-}
-
 struct replay *open_file_replay(struct open_file *file)
 {
     struct replay *replay = atomic_load(&file->replay);

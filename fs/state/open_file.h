@@ -145,12 +145,6 @@ enum walrus_code open_file_await_settings(struct open_file *file, bool is_remote
 /* Gets the settings as the node has them. */
 enum walrus_code open_file_read_settings(struct open_file *file, enum read_mode mode, struct walrus_error *error);
 
-/*
- * For a caller that can no longer fail, and stores nothing. Brings the settings up to date if the log answers. Otherwise
- * the file goes by the last ones that this process has seen.
- */
-void open_file_refresh_settings(struct open_file *file, enum read_mode mode);
-
 /* The file's replay state, created on first use. NULL without memory. Any thread. */
 struct replay *open_file_replay(struct open_file *file);
 

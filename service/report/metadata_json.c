@@ -83,8 +83,8 @@ bool json_set_metadata(json_t *object, struct walrus_slice metadata)
         return !text.failed;
     text.chars[0] = '{'; /* in place of the first comma */
     add_literal(&text, "}");
-    const bool is_set =
-        !text.failed && json_object_update_new(object, json_loadb(text.chars, text.length, JSON_ALLOW_NUL, nullptr)) == 0;
+    const bool is_set = !text.failed && json_object_update_new(
+                                            object, json_loadb(text.chars, text.length, JSON_ALLOW_NUL, nullptr)) == 0;
     buffer_free(&text);
     return is_set;
 }

@@ -57,14 +57,14 @@ BROKEN = [
     },
     {
         "name": "a large entry that does not fit is not read alone",
-        "file": "engine/store/read/read.h",
-        "old": "    if (entries->count == 0)\n        return true;",
-        "new": "    if (entries->count == 0)\n        return limits->max_bytes == 0 || length <= limits->max_bytes + (10u << 20);",
+        "file": "engine/store/read/read.c",
+        "old": "if (entries->count > 0 && !has_room(",
+        "new": "if ((entries->count > 0 || header.payload_bytes > (10u << 20)) && !has_room(",
         "noticed_by": ["reference_reads.a_large_entry_behind_a_small_one_is_reached"],
     },
     {
         "name": "hints trusted blindly",
-        "file": "engine/store/read/read.c",
+        "file": "engine/store/read/locate.c",
         "old": "        position->hint_sequence >= known && position->hint_sequence <= position->sequence) {",
         "new": "        position->hint_sequence >= known) {",
         "noticed_by": ["append_read.stale_hints_mislead_nobody"],

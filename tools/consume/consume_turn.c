@@ -92,7 +92,8 @@ static enum walrus_code take_batch(struct consume *consume, struct walrus_read_l
 /* Acknowledges the first `count` entries of the batch. The close gives back the others. */
 static enum walrus_code acknowledge_batch(struct consume *consume, uint64_t count, struct walrus_error *error)
 {
-    struct mutation done = {.kind = MUTATION_ACKNOWLEDGE, .sequence = consume->entries.items[0].sequence, .count = count};
+    struct mutation done = {
+        .kind = MUTATION_ACKNOWLEDGE, .sequence = consume->entries.items[0].sequence, .count = count};
     enum walrus_code code = WALRUS_OK;
 
     if (count == 0)
@@ -240,7 +241,8 @@ enum walrus_code consume_put_back(struct consume *consume, struct walrus_error *
     if (consume->takes)
         return consumer_settle_run(consume->lane->consumer, run, CONSUMER_RELEASE, NULL, &(struct consumer_tally){0},
                                    error);
-    return consume->acknowledges ? consumer_submit(consume->lane->consumer, &back, error) : give_back(consume, 0, error);
+    return consume->acknowledges ? consumer_submit(consume->lane->consumer, &back, error)
+                                 : give_back(consume, 0, error);
 }
 
 /* How many entries of a batch have left the process. */

@@ -80,7 +80,8 @@ static size_t offset_of(const struct pipe_lines *lines, uint64_t sequence)
     const struct pipe_item item = lines->items[low];
     if (sequence == item.first)
         return item.start;
-    return item.start + bytes_of_lines(lines->text.chars + item.start, lines->text.length - item.start, sequence - item.first);
+    return item.start +
+           bytes_of_lines(lines->text.chars + item.start, lines->text.length - item.start, sequence - item.first);
 }
 
 struct walrus_slice piece_text(const struct piece *piece)

@@ -744,7 +744,8 @@ int tail_follow(struct tail *tail)
 
             status = let_go(tail, CLI_OK);
             const uint64_t held_ms = had_log ? (monotonic_ns() - opened_ns) / 1000000u : 0;
-            pause_ms = (tail->look.sum != 0 ? UNCHANGED_POLL_MS : ALONE_POLL_MS) + (int)MIN(held_ms * ALONE_SHARE, ALONE_PAUSE_MS_MAX);
+            pause_ms = (tail->look.sum != 0 ? UNCHANGED_POLL_MS : ALONE_POLL_MS) +
+                       (int)MIN(held_ms * ALONE_SHARE, ALONE_PAUSE_MS_MAX);
         }
         if (status != CLI_OK || !topic_sleep_wait(&tail->sleep, pause_ms))
             break;

@@ -58,7 +58,8 @@ int job_input_open_file(struct job_input *input, const struct buffer *bytes, int
     if (getrlimit(RLIMIT_FSIZE, &limit) == 0 && bytes->length > limit.rlim_cur)
         return EFBIG;
     input->fd = is_reused ? fcntl(*kept_fd, F_DUPFD_CLOEXEC, 0) : memfd_create("walrus-entry", MFD_CLOEXEC);
-    if (input->fd < 0 || (is_reused && (lseek(input->fd, 0, SEEK_SET) != 0 || ftruncate(input->fd, (off_t)bytes->length) != 0)))
+    if (input->fd < 0 ||
+        (is_reused && (lseek(input->fd, 0, SEEK_SET) != 0 || ftruncate(input->fd, (off_t)bytes->length) != 0)))
         return errno;
     if (kept_fd != nullptr && !is_reused)
         *kept_fd = fcntl(input->fd, F_DUPFD_CLOEXEC, 0);

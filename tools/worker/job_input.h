@@ -32,8 +32,8 @@ struct job_input {
 int job_input_open(struct job_input *input, enum job_input_kind kind, const struct buffer *bytes, size_t first_bytes);
 
 /*
- * The same with JOB_INPUT_FILE. Unless `kept_fd` is NULL, the file stays open there for the next job, which then needs no
- * new pages. It starts as -1, and the caller closes it.
+ * The same with JOB_INPUT_FILE. Unless `kept_fd` is NULL, the file stays open there for the next job, which then needs
+ * no new pages. It starts as -1, and the caller closes it.
  */
 int job_input_open_file(struct job_input *input, const struct buffer *bytes, int *kept_fd);
 

@@ -2,6 +2,7 @@ store_sources += files(
   'block_walk.c',
   'entries.c',
   'entry_window.c',
+  'locate.c',
   'long_entry.c',
   'plain_entries.c',
   'read.c',

@@ -46,7 +46,9 @@ void read_leave(struct walrus_topic *topic, struct entry_place *at);
  */
 uint64_t read_room(const struct entry_place *at, uint64_t offset, uint64_t stream_bytes);
 
-/* Fills the error for a damaged or unreadable entry. */
+/* Each fills the error for an entry that is not retained, damaged or unreadable. */
+enum walrus_code read_out_of_range(struct walrus_topic *topic, uint64_t sequence, const struct topic_view *view,
+                                   struct walrus_error *error);
 enum walrus_code read_damaged(struct walrus_topic *topic, const struct block *block, uint64_t place, uint64_t sequence,
                               const char *what, struct walrus_error *error);
 enum walrus_code read_failed(struct walrus_topic *topic, const struct block *block, uint64_t place, uint64_t sequence,
