@@ -15,7 +15,7 @@ set -o pipefail
 sources=$top
 if [ $# -gt 1 ]; then
     sources=$WORK/clone
-    git clone --quiet --depth 1 "$2" "$sources" || { fail "git clone $2"; finish; }
+    git -c advice.detachedHead=false clone --quiet --depth 1 "$2" "$sources" || { fail "git clone $2"; finish; }
 fi
 # Symbols for a debugger and a better compression would only cost time here.
 DEB_BUILD_OPTIONS="noautodbgsym parallel=$(nproc)" DEB_CFLAGS_APPEND=-g0 DPKG_DEB_COMPRESSOR_TYPE=gzip \

@@ -66,7 +66,7 @@ def try_packages(cache, directory):
     tree = Tree(cache, cache.directory / "newcomer-packages")
     install_system(tree)
     example = next(block for block in blocks_of((TOP / "README.md").read_text()) if block.runs)
-    tree.outside("/root/example").write_text(script_of(example))
+    tree.outside("/root/example").write_text(script_of(example.text))
     status = run_in(tree, f"cd {shlex.quote(str(directory))}; apt-get -qq update; "
                     "apt-get -qq install --no-install-recommends ./walrusfs_*.deb ./walrus-tools_*.deb >/dev/null; "
                     "cd /root; timeout 300 bash example; echo \"the README's first example has passed\"",
