@@ -10,6 +10,7 @@
 #include "store/consume/activity.h"
 #include "store/consume/checkpoint.h"
 #include "store/consume/cursor_states.h"
+#include "store/consume/fetch.h"
 #include "store/consume/first_delivery.h"
 #include "store/consume/group_limits.h"
 #include "store/consume/kept.h"

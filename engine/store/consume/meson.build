@@ -14,6 +14,7 @@ store_sources += files(
   'cursor_worker.c',
   'dead_letter.c',
   'delay.c',
+  'fetch.c',
   'first_delivery.c',
   'group_cursor.c',
   'group_limits.c',
