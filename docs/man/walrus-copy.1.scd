@@ -33,14 +33,15 @@ The copy begins with each file's first line. With *--from-end*, it leaves out th
 used for this target. Each line gets the time at which it was read. Half a line waits for its newline, unless its file is rotated
 and has not been written for a second. Zeros before a line are dropped, and a line of more than 16 MiB becomes several entries.
 
-A log's rotated files go to its topic too, oldest first. These are the files that have the log's name with a dot and a number, a
-date or _.tmp_ at its end, such as _app.log.1_ and _app.log-20270105.gz_. Names such as _worker-1_, _app.log.old_, _app-20270105.log_
-and _old/app.log.1_, and the targets of a link, count once the copy has found its last file under such a name; until then they are
+A log's rotated files go to its topic too, oldest first. Their names are the log's name followed by a dot and a number, by a date,
+or by _.tmp_, as in _app.log.1_ and _app.log-20270105.gz_. Names such as _worker-1_, _app.log.old_, _app-20270105.log_ and
+_old/app.log.1_, and the targets of a link, count once the copy has found its last file under such a name; until then they are
 logs of their own. Rotated files from before the first start are copied only if an argument matches them. At most eight files of a
 log may be written at a time.
 
 Rotated files are looked for in the log's directory, in the ones directly in it, and in the _olddir_ that _/etc/logrotate.conf_ or
-_/etc/logrotate.d_ gives the log when the command starts. It unpacks gzip and zstd itself, and runs *xz*, *bzip2* or *lz4* for theirs.
+_/etc/logrotate.d_ gives the log when the command starts. It unpacks gzip and zstd itself, and needs the programs *xz*, *bzip2*
+and *lz4* for those formats.
 
 The command knows a file by its first line and by the bytes before its position, under any name. So it cannot notice that a file
 was truncated and then filled beyond that position with the same lines, or that an empty one was filled and truncated without a
@@ -59,9 +60,9 @@ for it, and reconnects to a server that has been silent for 30 seconds, or for *
 once and tried again, while the others go on.
 
 The source's group _copy:LOG:DIRECTORY_ has a cursor after the entries that are durable in the target, so *walrus top*, the status
-page and the metrics show the lag, also before the target has ever answered. The group keeps unsent entries from the
-retentions _default_ and _consumed_, and keeps a deleted topic while the disk has room. Remove it with *walrus group rm* when you end the copy for good. A user who has only the
-mount gets no such group.
+page and the metrics show the lag, also before the target has ever answered. The group keeps unsent entries from the retentions
+_default_ and _consumed_, and keeps a deleted topic while the disk has room. Remove it with *walrus group rm* when you end the
+copy for good. A user who has only the mount gets no such group.
 
 A log without a daemon is opened twice a second. Other commands wait for it meanwhile, so mount or serve a log that has writers.
 
@@ -78,11 +79,12 @@ that, and its old copy stays.
 In a directory, the command leaves out two more kinds of topics, and says so. Name such a topic to copy it anyway.
 
 - An archive that has replaced a topic whose lines are copied: _app.log.1.gz_, if _app.log.1_ was there while it was written and
-  was then deleted. So is the _app.log.1_ that logrotate's _renamecopy_ makes of _app.log.tmp_. Once the source has forgotten that topic, an archive that the copy has not seen yet is copied as it is.
+  was then deleted. The _app.log.1_ that logrotate's _renamecopy_ makes of _app.log.tmp_ counts as such an archive. Once the
+  source has forgotten that topic, an archive that the copy has not seen yet is copied as it is.
 - A copy whose lines have come from the target, so two logs can copy to each other.
 
-If the target's topic is rotated, a new one continues the copy. If it gets another name or is deleted, the copy starts again with the source's first
-entry.
+If the target's topic is rotated, a new one continues the copy. If it gets another name or is deleted, the copy starts again with
+the source's first entry.
 
 # CONFLICTS
 
