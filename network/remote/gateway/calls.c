@@ -10,6 +10,8 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include <walrus/walrus_lines.h>
+
 #include "service/core/backup.h"
 #include "service/core/holders.h"
 #include "service/core/refusals.h"
@@ -234,6 +236,8 @@ static enum walrus_code submit(struct served_call *call, bool *is_pending)
     struct mutation *change = &call->change;
     *change = call->request.arguments;
     change->flags &= ~mutation_haste_flags(change);
+    if ((call->request.results & RESULT_ENTRIES) != 0)
+        change->flags &= ~WALRUS_LINES; /* older replicas would refuse a take that the others apply */
     change->cursor = NULL;
     change->session = client->token | (client->change_count & SESSION_COUNT_MASK);
     change->serial = call->serial;

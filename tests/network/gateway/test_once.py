@@ -362,6 +362,15 @@ class Single(Case):
         wait_until(lambda: living.attempt("CURSOR_TAKE", **take).code == "OK", "the silent client has made room")
         self.assertEqual(client.hello(server).code, "DELETED")
 
+    def test_a_take_does_not_get_the_flag_for_joined_lines(self):
+        """In a cluster's log, older replicas would refuse a take that the others apply."""
+        lines_flag = 1 << 23
+        client = self.client(self.single())
+        topic = client.create("t")
+        client.change("APPEND", topic=topic, flags=lines_flag, entries=[b"\n".join([b"line"] * 20)])
+        taken = client.change("CURSOR_TAKE", cursor=client.cursor(topic), flags=lines_flag, ms=0, limits=row(1 << 20, 100))
+        self.assertEqual(taken.number(), 20)
+
     def test_a_restart_opens_no_handle_that_was_closed(self):
         server = self.single()
         client, gone = self.client(server), self.client(server)
