@@ -191,6 +191,47 @@ static void a_take_at_hand_leaves_special_cases_to_a_full_take(void **state)
     close_jobs(temp, jobs);
 }
 
+/* Appends a job, which the cursor must get at hand, unless the machine has stalled until the job is no longer fresh. */
+static void append_and_take_at_hand(struct jobs jobs, uint64_t sequence)
+{
+    struct walrus_entries entries = {};
+    const uint64_t began_ns = clock_realtime_ns();
+    append_job(jobs.topic, nullptr, 0);
+    if (walrus_cursor_take(jobs.cursor, &one, WALRUS_AT_HAND, 0, &entries, &failure) == WALRUS_OK) {
+        assert_int_equal(entries.count, 1);
+        assert_int_equal(entries.items[0].sequence, sequence);
+        assert_true(payload_is(entries.items[0].data, entries.items[0].length, sequence));
+    } else {
+        assert_true(clock_realtime_ns() - began_ns >= 1000 * MS_NS);
+        take_expect(jobs.cursor, 1, 0, sequence, 1);
+    }
+    walrus_entries_free(&entries);
+}
+
+static void only_a_small_fresh_job_that_is_due_is_at_hand(void **state)
+{
+    struct temp_log *temp = *state;
+    struct jobs jobs = open_quiet(temp, 1);
+    take_expect(jobs.cursor, 1, 0, 0, 1);
+    for (uint64_t sequence = 1; sequence < 5; sequence++)
+        append_and_take_at_hand(jobs, sequence);
+    take_fails(jobs.cursor, WALRUS_AT_HAND, WALRUS_E_WOULD_BLOCK);
+
+    append_job(jobs.topic, nullptr, 0);
+    jobs.topic->visible.time_ns -= HOUR_NS;
+    take_fails(jobs.cursor, WALRUS_AT_HAND, WALRUS_E_WOULD_BLOCK);
+    take_expect(jobs.cursor, 1, 0, 5, 1);
+
+    OK(append_with(jobs.topic, metadata_of(nullptr, 0), 100'000, &failure));
+    take_fails(jobs.cursor, WALRUS_AT_HAND, WALRUS_E_WOULD_BLOCK);
+    take_expect(jobs.cursor, 1, 0, 6, 1);
+
+    append_job(jobs.topic, nullptr, in_an_hour_ns());
+    take_fails(jobs.cursor, WALRUS_AT_HAND, WALRUS_E_WOULD_BLOCK);
+    take_none(jobs.cursor);
+    close_jobs(temp, jobs);
+}
+
 static void a_read_past_a_later_job_does_not_block(void **state)
 {
     const struct walrus_consistency lazy = at_least_once(2);
@@ -444,6 +485,7 @@ int main(void)
         LOG_TEST(a_reserved_group_admits_no_consumer),
         LOG_TEST(a_claim_outside_the_topic_takes_nothing),
         LOG_TEST(a_take_at_hand_leaves_special_cases_to_a_full_take),
+        LOG_TEST(only_a_small_fresh_job_that_is_due_is_at_hand),
         LOG_TEST(a_read_past_a_later_job_does_not_block),
         LOG_TEST(a_first_read_keeps_a_job_that_is_not_due),
         LOG_TEST(one_read_passes_thousands_of_later_jobs),

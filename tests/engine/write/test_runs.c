@@ -332,7 +332,6 @@ static void test_numbered_lines_are_stored_once_through_a_crash(void **state)
     assert_true(share_record(1, 2));
 }
 
-/* Only the results for the first topic are text, so a state with a newline stays one entry. */
 /* Returns the number of items. */
 static size_t assert_taken_lines(struct walrus_cursor *cursor, uint64_t first, uint64_t count)
 {
@@ -384,6 +383,29 @@ static void test_a_rate_counts_joined_lines(void **state)
     walrus_topic_close(topic);
 }
 
+static void test_a_rate_counts_the_joined_lines_of_a_read(void **state)
+{
+    struct temp_log *temp = *state;
+    const struct walrus_group_settings settings = {.limits = {.rate_entries = 200, .rate_period_ms = 36'000'000}};
+    const struct walrus_read_limits all = {.max_bytes = SIZE_MAX};
+    struct walrus_cursor *cursor = nullptr;
+    struct walrus_entries read = {};
+    temp_log_open(temp);
+    struct walrus_topic *topic = line_topic(temp, "t");
+    OK(append_text(topic, 0, 150, 0));
+    OK(walrus_group_configure(temp->log, nullptr, &settings, WALRUS_SET_RATE, &failure));
+    OK(walrus_cursor_open(topic, nullptr, nullptr, &cursor, &failure));
+    OK(walrus_cursor_read(cursor, &all, WALRUS_LINES, &read, &failure));
+    assert_in_range(read.count, 2, 10);
+    OK(append_text(topic, 150, LINES, 0));
+    OK(walrus_cursor_read(cursor, &all, WALRUS_LINES, &read, &failure));
+    assert_int_equal(count_entries(&read), 50);
+    walrus_entries_free(&read);
+    OK(walrus_cursor_close(cursor, &failure));
+    walrus_topic_close(topic);
+}
+
+/* Only the results for the first topic are text, so a state with a newline stays one entry. */
 static void test_results_as_text(void **state)
 {
     struct temp_log *temp = *state;
@@ -476,6 +498,7 @@ int main(void)
         cmocka_unit_test(test_a_run_has_few_lines),
         LOG_TEST(test_a_take_joins_lines_up_to_a_job_that_is_due_later),
         LOG_TEST(test_a_rate_counts_joined_lines),
+        LOG_TEST(test_a_rate_counts_the_joined_lines_of_a_read),
         LOG_TEST(test_results_as_text),
     };
     make_text();

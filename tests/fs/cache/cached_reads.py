@@ -109,6 +109,12 @@ class CachedReads(MountTest):
         self.append(b"line 0\n")  # the size is as before
         self.assertEqual(self.read_as("sed", text[7:] + b"line 0\n"), (False, False))
 
+    def test_another_reader_gets_another_inode(self):
+        """On the same one, its open would drop the pages, and its calls would change the size under the first reader."""
+        with self.cached_reader() as fd, self.opened("other") as other:
+            self.assertTrue(has_first_page(fd))
+            self.assertFalse(has_first_page(other))
+
     def test_a_new_topic_of_the_same_name_and_size(self):
         with self.cached_reader() as fd:
             self.path.rename(self.mnt / "t.1")

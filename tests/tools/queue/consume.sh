@@ -124,17 +124,19 @@ for how in strict at-least-once:500; do
 done
 
 # The same with plain lines, which travel as runs. With 16 bytes the file ends after a line, and with 17 inside one.
+# The 48 bytes that it has before keep that end away from the end of a run.
 for width in 15 16; do
     seq -f "%0$width.0f" 20000 >"$tmp/plain"
     for how in strict at-least-once:2000; do
         expect 0 "$WALRUS" produce "plain-$width-$how" "$tmp/plain"
+        head -c 48 /dev/zero >"$tmp/part"
         (
             trap '' XFSZ
             ulimit -f 100
-            exec "$WALRUS" consume --consistency $how "plain-$width-$how" >"$tmp/part" 2>"$tmp/err"
+            exec "$WALRUS" consume --consistency $how "plain-$width-$how" >>"$tmp/part" 2>"$tmp/err"
         ) && fail "a full output gave 0"
-        head -c 102400 "$tmp/plain" | cmp - "$tmp/part" || fail "not the first bytes"
-        next=$((102400 / (width + 1) + 1))
+        head -c 102352 "$tmp/plain" | cmp -i 0:48 - "$tmp/part" || fail "not the first bytes"
+        next=$((102352 / (width + 1) + 1))
         [ "$how $width" != "strict 16" ] || next=$((next + 1))
         expect 0 "$WALRUS" consume "plain-$width-$how"
         tail -n +$next "$tmp/plain" | cmp - "$tmp/out" || fail "$how with $width digits does not go on at line $next"

@@ -127,6 +127,14 @@ if command -v rg >/dev/null || leave_out "rg is not installed"; then
     same "a byte order mark at the start of a batch" mnt/marked mnt/$out
 fi
 
+# ---- the pieces of a proved filter share one input file, and none may see the end of a longer one ----
+for width in 70000 1 5000 0 300 2; do
+    seq -f "%0$width.0f" 2
+done | tee uneven >>mnt/uneven
+options=(--batch 2)
+exact uneven cat
+options=()
+
 # ---- a result for each batch ----
 "$WALRUS" pipe --batch 1000 web counts wc -l
 expect "a count for each batch" "1000 500" "$(xargs <mnt/counts)"
