@@ -368,7 +368,8 @@ class Single(Case):
         client = self.client(self.single())
         topic = client.create("t")
         client.change("APPEND", topic=topic, flags=lines_flag, entries=[b"\n".join([b"line"] * 20)])
-        taken = client.change("CURSOR_TAKE", cursor=client.cursor(topic), flags=lines_flag, ms=0, limits=row(1 << 20, 100))
+        cursor = client.cursor(topic)
+        taken = client.change("CURSOR_TAKE", cursor=cursor, flags=lines_flag, ms=0, limits=row(1 << 20, 100))
         self.assertEqual(taken.number(), 20)
 
     def test_a_restart_opens_no_handle_that_was_closed(self):
