@@ -110,7 +110,7 @@ class CachedReads(MountTest):
         self.assertEqual(self.read_as("sed", text[7:] + b"line 0\n"), (False, False))
 
     def test_another_reader_gets_another_inode(self):
-        """On the same one, its open would drop the pages, and its calls would change the size under the first reader."""
+        """On the same one, its open would drop the pages, and its calls would change the size under the reader."""
         with self.cached_reader() as fd, self.opened("other") as other:
             self.assertTrue(has_first_page(fd))
             self.assertFalse(has_first_page(other))
