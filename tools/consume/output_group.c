@@ -91,12 +91,17 @@ int output_group_check_new(struct consume *consume, output_group_test *may_have_
     return status;
 }
 
-/* Nothing records where a worker has stored its results, so any entry of the output may be one. */
-static bool has_output(struct consume *consume, const char *)
+/* Nothing records where a worker has stored its results, so any entry of the output may be one. A reader is no worker.
+ */
+static bool has_output(struct consume *consume, const char *group)
 {
     struct topic_set *set = &consume->output.set;
+    struct walrus_queue_settings settings = {};
     struct walrus_topic_info info = {};
 
+    if (service_group_get_queue(consume->look.log, group, &settings, &(struct walrus_error){}) == WALRUS_OK &&
+        settings.is_reader)
+        return false;
     for (uint32_t i = 0; i < set->found.count && info.next_sequence == 0; i++) {
         if (topic_set_read(set, i, &(struct walrus_error){}) == WALRUS_OK && set->topics[i] != nullptr)
             (void)service_topic_info(set->topics[i], &info, nullptr);

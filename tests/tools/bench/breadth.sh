@@ -12,7 +12,7 @@ json 'all(row["walrus_kb" if row["row"] in ("copy-bytes", "copy-files-memory") e
 "$WALRUS" bench breadth --help | tr -s ' \n' ' ' >"$tmp/help"
 json "all(row['row'] in open('$tmp/help').read() for row in o)"
 
-expect 0 "$WALRUS" bench breadth "${few[@]}" --via=direct,mount 'cat-[sl]*' echo
+expect 0 "$WALRUS" bench breadth "${few[@]}" --via=direct,mount 'cat-[sl][ho]*' echo
 json '[row["row"] + " " + row["interface"] for row in o] == ["echo mount", "cat-short direct", "cat-long direct"]'
 expect 0 "$WALRUS" bench breadth "${few[@]}" --via=remote --delay=100ms echo
 json 'o[0]["walrus_ms"] >= 100' # no run can be faster than its round trips

@@ -141,6 +141,10 @@ for filter in "consume --exec cat --output consume-out consume" "pipe pipe pipe-
 done
 w consume --exec cat --output elsewhere consume || fail "a filter into a new topic"
 piped 0 pipe elsewhere cat
+fresh shipped 2
+w group create --reader shipper
+w consume -g shipper -n 1 shipped >/dev/null
+w consume --exec cat --output elsewhere shipped || fail "a second input of a topic, beside a reader"
 
 # ---- --coprocess ----
 cat >answer <<'END'
