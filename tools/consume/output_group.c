@@ -96,11 +96,12 @@ int output_group_check_new(struct consume *consume, output_group_test *may_have_
 static bool has_output(struct consume *consume, const char *group)
 {
     struct topic_set *set = &consume->output.set;
-    struct walrus_queue_settings settings = {};
+    struct group_rules rules = {};
     struct walrus_topic_info info = {};
 
-    if (service_group_get_queue(consume->look.log, group, &settings, &(struct walrus_error){}) == WALRUS_OK &&
-        settings.is_reader)
+    if (service_group_get_rules(consume->look.log, group, RULE_BIT(GROUP_READER), &rules, READ_FRESH, nullptr) ==
+            WALRUS_OK &&
+        rules.is_reader)
         return false;
     for (uint32_t i = 0; i < set->found.count && info.next_sequence == 0; i++) {
         if (topic_set_read(set, i, &(struct walrus_error){}) == WALRUS_OK && set->topics[i] != nullptr)
