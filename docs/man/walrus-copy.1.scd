@@ -33,11 +33,14 @@ The copy begins with each file's first line. With *--from-end*, it leaves out th
 used for this target. Each line gets the time at which it was read. Half a line waits for its newline, unless its file is rotated
 and has not been written for a second. Zeros before a line are dropped, and a line of more than 16 MiB becomes several entries.
 
-A log's rotated files go to its topic too, oldest first. Their names are the log's name followed by a dot and a number, by a date,
-or by _.tmp_, as in _app.log.1_ and _app.log-20270105.gz_. Names such as _worker-1_, _app.log.old_, _app-20270105.log_ and
+A log's rotated files go to its topic too, oldest first. Their names are the log's name followed by a dot and a number or by a date,
+as in _app.log.1_ and _app.log-20270105.gz_. Names such as _worker-1_, _app.log.old_, _app-20270105.log_ and
 _old/app.log.1_, and the targets of a link, count once the copy has found its last file under such a name; until then they are
 logs of their own. Rotated files from before the first start are copied only if an argument matches them. At most eight files of a
 log may be written at a time.
+
+_app.log.tmp_ belongs to the log only if the copy knew that very file as _app.log_, as during logrotate's _renamecopy_. Any other
+is a log of its own. If it is older than _app.log_, it waits until it has rested for a minute, because it may become _app.log.1_.
 
 Rotated files are looked for in the log's directory, in the ones directly in it, and in the _olddir_ that _/etc/logrotate.conf_ or
 _/etc/logrotate.d_ gives the log when the command starts. It unpacks gzip and zstd itself, and needs the programs *xz*, *bzip2*
@@ -46,7 +49,8 @@ and *lz4* for those formats.
 The command knows a file by its first line and by the bytes before its position, under any name. So it cannot notice that a file
 was truncated and then filled beyond that position with the same lines, or that an empty one was filled and truncated without a
 rotated file in sight. If a log has left no file while the command was down, the next run with the same arguments reports that,
-because the log may have grown before.
+because the log may have grown before. It does not if the last run found the log unchanged for a day, or if its name ends with
+_.tmp_.
 
 The command syncs a file before it sends its lines. With *--follow*, it keeps a deleted file open until it has rested for ten
 seconds, or for ten minutes while the target is down. Where inotify reports nothing, as on NFS, it looks every two seconds.

@@ -184,9 +184,7 @@ static const struct route *find_log(const struct route *route)
 
     for (size_t cut = 0; log == nullptr && (cut = name_next_number(route->name, cut + 1)) != 0;) {
         HASH_FIND(hh, route->copier->routes, route->name, cut, log);
-        log = log != nullptr && name_extends(log->name, route->name) && strcmp(route->name + cut, ".tmp") != 0
-                  ? log
-                  : nullptr;
+        log = log != nullptr && name_extends(log->name, route->name) ? log : nullptr;
     }
     return log;
 }
@@ -202,9 +200,10 @@ static const struct deleted_topic *find_temporary(const struct copier *copier, c
                                                   const struct walrus_name_holder *copy)
 {
     for (const struct deleted_topic *deleted = copier->deleted; deleted != nullptr; deleted = deleted->hh.next) {
-        if (name_extends(deleted->base, deleted->name) && strcmp(deleted->name + strlen(deleted->base), ".tmp") == 0 &&
-            name_extends(deleted->base, name) && deleted->row.next_sequence == copy->next_sequence &&
-            deleted->row.named_ns <= copy->created_ns && copy->created_ns <= deleted->deleted_ns)
+        if (strncmp(deleted->base, deleted->name, strlen(deleted->base)) == 0 &&
+            strcmp(deleted->name + strlen(deleted->base), ".tmp") == 0 && name_extends(deleted->base, name) &&
+            deleted->row.next_sequence == copy->next_sequence && deleted->row.named_ns <= copy->created_ns &&
+            copy->created_ns <= deleted->deleted_ns)
             return deleted;
     }
     return nullptr;

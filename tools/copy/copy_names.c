@@ -51,10 +51,17 @@ bool name_extends(const char *base, const char *name)
 
     if (strncmp(base, name, bytes) != 0 || name[bytes] == '\0')
         return false;
-    if (name_unpacked_bytes(name) == bytes || strcmp(name + bytes, ".tmp") == 0)
+    if (name_unpacked_bytes(name) == bytes)
         return true;
     return name_next_number(name, bytes) == bytes &&
            (name[bytes] == '.' ? isdigit((unsigned char)name[bytes + 1]) != 0 : is_date(name + bytes + 1));
+}
+
+bool name_is_temporary(const char *name)
+{
+    const char *dot = strrchr(name, '.');
+
+    return dot != nullptr && strcmp(dot, ".tmp") == 0;
 }
 
 uint64_t name_shape(const char *name)

@@ -13,10 +13,13 @@ size_t name_unpacked_bytes(const char *name);
 size_t name_next_number(const char *name, size_t at);
 
 /*
- * True if `name` is `base` with a dot and a number, a date or .tmp at its end, or with an ending such as .gz. Other
+ * True if `name` is `base` with a dot and a number or a date at its end, or with an ending such as .gz. Other
  * rotated names, such as worker-1 and worker.bak, are as likely to be files of their own.
  */
 bool name_extends(const char *base, const char *name);
+
+/* True if it ends with .tmp. That can be a scratch file, or a log that logrotate's renamecopy has renamed. */
+bool name_is_temporary(const char *name);
 
 /* Equal for names that differ only in their numbers and in an ending such as .gz. Never 0. */
 uint64_t name_shape(const char *name);

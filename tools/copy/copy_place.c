@@ -14,6 +14,7 @@ enum { FILE_HEAD_NUMBERS = 5, FILE_MARK_NUMBERS = sizeof(struct file_mark) / siz
 #define FILE_PREFIX "plain "
 
 constexpr size_t TEXT_BYTES = WALRUS_COPY_TEXT_MAX + 1;
+constexpr uint64_t IDLE_BIT = UINT64_C(1) << 32; /* above the checksum in the number of the shape */
 
 static_assert(sizeof "0123456789abcdef 1ff 1 f" + COPY_MARKS_MAX * MARK_NUMBERS * sizeof "0123456789abcdef" +
                       COPY_SOURCES_MAX * sizeof "01234567" + 1 <=
@@ -81,8 +82,9 @@ bool file_place_read(struct copy_place *head, struct file_place *place, const st
     if (count < FILE_HEAD_NUMBERS || (count - FILE_HEAD_NUMBERS) % FILE_MARK_NUMBERS != 0)
         return false;
     *head = (struct copy_place){numbers[0], numbers[1]};
-    *place = (struct file_place){numbers[2], numbers[3], stored->copied, (unsigned)numbers[4],
+    *place = (struct file_place){numbers[2], numbers[3] & ~IDLE_BIT, stored->copied, (unsigned)numbers[4],
                                  (unsigned)((count - FILE_HEAD_NUMBERS) / FILE_MARK_NUMBERS)};
+    place->is_idle = (numbers[3] & IDLE_BIT) != 0;
     memcpy(place->marks, numbers + FILE_HEAD_NUMBERS, sizeof place->marks);
     (void)snprintf(place->directory, sizeof place->directory, "%s", at);
     return true;
@@ -92,7 +94,7 @@ void file_place_write(const struct copy_place *head, const struct file_place *pl
                       char text[WALRUS_COPY_TEXT_MAX + 1])
 {
     uint64_t numbers[FILE_HEAD_NUMBERS + FILE_MARKS_MAX * FILE_MARK_NUMBERS] = {
-        head->origin, head->mode, place->floor_ns, place->shape, place->active};
+        head->origin, head->mode, place->floor_ns, place->shape | (place->is_idle ? IDLE_BIT : 0), place->active};
     size_t length = (size_t)snprintf(text, TEXT_BYTES, "plain");
 
     /* A mark has one number of 64 bits, three sizes of files, two checksums of 32 bits and a short length. */

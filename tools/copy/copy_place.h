@@ -54,12 +54,13 @@ struct file_place {
     unsigned count;
     struct file_mark marks[FILE_MARKS_MAX]; /* oldest first */
     char directory[240];                    /* of the last marked file that lay in another one than the log, or "" */
+    bool is_idle;                           /* no more lines are expected, so the log is not missed if it goes away */
 };
 
-/* Whether the log's newest file could still grow when the copy last saw it. */
+/* Whether the log's newest file was likely to grow when the copy last saw it. */
 static inline bool file_place_is_open(const struct file_place *place)
 {
-    return place->count > 0 && place->marks[place->count - 1].done_bytes == 0;
+    return !place->is_idle && place->count > 0 && place->marks[place->count - 1].done_bytes == 0;
 }
 
 /* False if the text is not that of a place. */

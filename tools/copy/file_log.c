@@ -136,8 +136,30 @@ static void add_part(struct file_parts *parts, int fd, const char *path, enum pa
     parts->items[parts->count++] = part;
 }
 
+/* The rotations of a log that is itself called NAME.tmp may keep that ending. */
+static bool is_temporary(const struct file_log *log, const char *path)
+{
+    return name_is_temporary(path) &&
+           (!name_is_temporary(log->path) || strncmp(path, log->path, strlen(log->path)) == 0);
+}
+
+static bool is_marked(const struct file_place *place, const char *path)
+{
+    struct file_part part;
+
+    if (file_part_stat(&part, AT_FDCWD, path) != 0)
+        return false;
+    for (unsigned i = 0; i < place->count; i++) {
+        if (place->marks[i].id == part.id)
+            return true;
+    }
+    return false;
+}
+
 bool file_log_has(const struct file_log *log, const char *path)
 {
+    if (is_temporary(log, path))
+        return is_marked(&log->place, path);
     return name_extends(log->path, path) || (log->old_path != nullptr && name_extends(log->old_path, path)) ||
            (log->place.shape != 0 && name_shape(path) == log->place.shape);
 }
@@ -173,12 +195,17 @@ static void add_directory(struct look *look, const char *directory, size_t direc
         if (!look->is_wide && !is_link && strncmp(name, own, strcspn(own, ".")) != 0)
             continue;
         memcpy(path + directory_bytes, name, bytes + 1);
-        if (file_log_has(log, path) || (is_link && name_extends(look->real, path)))
+        if (is_temporary(log, path) && names.chars[at] != DT_DIR) {
+            /* Without a rotated name, it can have a mark only by its inode, and gives the log no shape. */
+            if (is_marked(&log->place, path))
+                add_part(look->parts, AT_FDCWD, path, PART_STRANGER, false);
+        } else if (file_log_has(log, path) || (is_link && name_extends(look->real, path))) {
             add_part(look->parts, AT_FDCWD, path, PART_ROTATED, true);
-        else if (look->is_wide && names.chars[at] != DT_DIR)
+        } else if (look->is_wide && names.chars[at] != DT_DIR) {
             add_part(look->parts, AT_FDCWD, path, PART_STRANGER, may_be_rotation(look, name));
-        else if (below && name[0] != '.')
+        } else if (below && name[0] != '.') {
             add_directory(look, strcat(path, "/"), directory_bytes + bytes + 1, false); // NOLINT(*.strcpy)
+        }
     }
     buffer_free(&names);
 }
@@ -255,13 +282,6 @@ static bool is_start_of(struct file_part *part, struct file_part *original)
     return compare(original, &end, 0) == FILE_FITS;
 }
 
-static bool is_temporary(const struct file_part *part)
-{
-    const char *dot = strrchr(part->path, '.');
-
-    return part->role == PART_ROTATED && dot != nullptr && strcmp(dot, ".tmp") == 0;
-}
-
 /* gzip has not removed its input yet, nor renamecopy its NAME.tmp, or copytruncate has not truncated the live file. */
 static bool is_twin(const struct file_parts *parts, struct file_part *part, uint64_t floor_ns)
 {
@@ -273,8 +293,9 @@ static bool is_twin(const struct file_parts *parts, struct file_part *part, uint
             return true;
     }
     for (struct file_part *other = parts->items; other < parts->items + parts->count; other++) {
-        if ((other->role == PART_LIVE || (is_temporary(other) && !is_temporary(part))) && part->size > 0 &&
-            part->modified_ns > floor_ns && is_start_of(part, other))
+        if ((other->role == PART_LIVE ||
+             (other->role == PART_STRANGER && other->number != 0 && name_is_temporary(other->path))) &&
+            part->size > 0 && part->modified_ns > floor_ns && is_start_of(part, other))
             return true;
     }
     return false;

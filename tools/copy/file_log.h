@@ -88,7 +88,7 @@ int file_list(const char *directory, struct buffer *names);
 
 void file_log_look(struct file_log *log, struct file_parts *parts);
 
-/* Whether the file at `path` is a part of this log by its name. */
+/* Whether the file at `path` is a part of this log: by its name, or for a NAME.tmp by its inode. */
 bool file_log_has(const struct file_log *log, const char *path);
 
 void file_parts_free(struct file_parts *parts);

@@ -17,6 +17,7 @@
 
 constexpr uint64_t HALF_LINE_MS = 1000; /* for which a rotated file must rest before its last half line is sent */
 constexpr uint64_t LINGER_MS = 10'000;  /* for which a finished file must rest before we stop expecting more of it */
+constexpr uint64_t IDLE_NS = 86'400'000'000'000; /* after which a log is no longer missed if it goes away */
 
 struct visit {
     struct route *route;
@@ -93,6 +94,7 @@ static void collect_marks(struct visit *visit, const struct file_part *active)
     const struct file_place before = *place;
     const char *own = visit->log->path;
     size_t excess = 0;
+    uint64_t modified_ns = 0;
 
     for (size_t i = 0; i < visit->parts.count; i++)
         excess += visit->parts.items[i].number != 0;
@@ -103,6 +105,7 @@ static void collect_marks(struct visit *visit, const struct file_part *active)
 
         if (part->number == 0)
             continue;
+        modified_ns = MAX(modified_ns, part->modified_ns);
         if (excess > 0 && part != active && part->role != PART_LIVE) {
             place->floor_ns = MAX(place->floor_ns, part->modified_ns);
             part->number = 0;
@@ -126,7 +129,9 @@ static void collect_marks(struct visit *visit, const struct file_part *active)
             bytes < sizeof place->directory)
             (void)snprintf(place->directory, sizeof place->directory, "%.*s", (int)bytes, path);
     }
-    if (place->count != before.count || place->active != before.active || place->floor_ns != before.floor_ns)
+    place->is_idle = modified_ns + IDLE_NS < realtime_ns() || name_is_temporary(own);
+    if (place->count != before.count || place->active != before.active || place->floor_ns != before.floor_ns ||
+        place->is_idle != before.is_idle)
         visit->route->is_open = false;
 }
 

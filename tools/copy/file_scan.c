@@ -17,6 +17,7 @@
 
 constexpr uint64_t DELETED_NS =
     600'000'000'000; /* for which a deleted file may fill the disk while the target is down */
+constexpr uint64_t RENAMED_NS = 60'000'000'000; /* for which renamecopy may be at work on its NAME.tmp */
 constexpr size_t PATH_BYTES = PATH_MAX + NAME_MAX + 2;
 
 /* ---- open files and their events ---- */
@@ -162,7 +163,7 @@ static void add_to_log(struct scan *scan, const char *path, const char *part_pat
     }
     route->scan = scan->copier->scan;
     log->scan_sum += crc64_sum(part->id + part->size + part->changed_ns, part_path, strlen(part_path));
-    log->has_named_parts |= is_named && name_extends(path, part_path);
+    log->has_named_parts |= is_named && name_extends(path, part_path) && !name_is_temporary(part_path);
     if (name_unpacked_bytes(part_path) == strlen(path) && !is_live && !is_excluded(scan, part_path)) {
         log->packed_ns = part->modified_ns;
         (void)snprintf(log->packed_ending, sizeof log->packed_ending, "%s", part_path + strlen(path));
@@ -236,9 +237,20 @@ static void add_file(struct scan *scan, const char *path)
     buffer_free(&logs);
 }
 
+/* A NAME.tmp that is older than NAME may be a rotation that the copy has not seen, and become NAME.1 in a moment. */
+static bool may_be_renamed(const struct file_log *owner, const char *path)
+{
+    struct file_part part;
+    struct file_part live;
+
+    return owner->place.floor_ns != 0 && file_part_stat(&part, AT_FDCWD, path) == 0 &&
+           part.born_ns > owner->place.floor_ns && part.changed_ns + RENAMED_NS > realtime_ns() &&
+           (file_part_stat(&live, AT_FDCWD, owner->path) != 0 || part.born_ns < live.born_ns);
+}
+
 bool file_scan_yields(struct route *route)
 {
-    const struct file_log *log = route->file;
+    struct file_log *log = route->file;
     const char *path = log->path;
     const size_t root_bytes = strlen(path) - strlen(route->name);
     char base[PATH_BYTES];
@@ -258,7 +270,20 @@ bool file_scan_yields(struct route *route)
             }
             route->is_rotation |=
                 (owner->file->place.floor_ns != 0 || owner->told != 0) && file_log_has(owner->file, path);
+            if (!route->is_rotation && way == 0 && strcmp(path + cut, ".tmp") == 0 &&
+                may_be_renamed(owner->file, path)) {
+                if (!route->copier->follows)
+                    cli_note(route->copier->cli, "%s: waits for the next run, because it may be a rotation of '%s'",
+                             route->name, base);
+                route->is_rotation = true;
+                route->is_due = route->copier->follows;
+            }
         }
+    }
+    /* The next file of this name must not get the lines of one that has belonged to another log. */
+    if (name_is_temporary(path) && log->place.floor_ns == 0 && (route->is_rotation || access(path, F_OK) != 0)) {
+        log->first_end = (struct file_mark){};
+        file_scan_release(log);
     }
     if (route->is_rotation) {
         route->file->looked_scan = route->copier->scan;

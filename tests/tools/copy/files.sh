@@ -147,6 +147,35 @@ copy renamecopy
 has app.log "1 2 3 4"
 lists app.log
 
+# ---- any other NAME.tmp is a file of its own, also after such a rotation and if it begins like the log
+add renamecopy/app.log.tmp scratch
+add renamecopy/app.log.1.tmp scratch
+copy renamecopy/app.log
+rm renamecopy/*.tmp
+add renamecopy/app.log.tmp 4 scratch
+add renamecopy/app.log 5
+copy renamecopy
+has app.log "1 2 3 4 5"
+has app.log.tmp "4 scratch"
+mv renamecopy/{app.log.tmp,saved}
+copy renamecopy
+
+# ---- renamecopy at work on a file that the copy has never seen
+begin unseen
+add unseen/app.log 1
+copy unseen
+rename unseen 2
+add unseen/app.log 2
+rename unseen tmp
+copy unseen
+said "app.log.tmp: waits for the next run"
+cp -p unseen/app.log.{tmp,1}
+rm unseen/app.log.tmp
+add unseen/app.log 3
+copy unseen
+has app.log "1 2 3"
+lists app.log
+
 # ---- logrotate's rules name an olddir elsewhere; nothing else shows that an empty file was filled and truncated
 if { is_root && [ -d /etc/logrotate.d ]; } || leave_out "another olddir needs root and logrotate"; then
     begin far
@@ -217,6 +246,20 @@ add vanished/d 1
 ends 65 vanished
 said "missed any new lines of 1 of the last run's logs"
 copy vanished
+
+# ---- unless the last run found it idle for a day; an idle log that is written again hides no other
+begin pruned
+for day in 01 02 03 31; do add pruned/e-202701$day.log $day; done
+touch -d '30 days ago' pruned/e-2027010?.log
+copy pruned
+rm pruned/e-20270101.log
+copy pruned
+add pruned/e-20270102.log more
+rm pruned/e-20270131.log
+ends 65 pruned
+said "missed any new lines of 1 of"
+rm pruned/e-20270102.log
+ends 65 pruned
 
 # ---- more rotations than a place has marks; a late writer; a half line that nobody finishes
 begin many
