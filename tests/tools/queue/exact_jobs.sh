@@ -106,9 +106,12 @@ expect "a pipe between the same topics continues there" "" "$(w pipe shared seco
 has_results second "1 2 3 4"
 refused "needs a group" w consume --output first shared single -- cat
 
-# A new filter gets every job, whatever the group `default` has taken and the output has.
+# A new filter gets every job, whatever the group `default` has taken. If that may repeat results, the user must say so.
 fresh older 4
 filter 0 "$out" -g default -n 2
+filter 64 "$out"
+has_results "$out" "1 2"
+w group create "pipe:$in:$out"
 filter 0 "$out"
 was_silent
 has_results "$out" "1 1 2 2 3 4"
