@@ -12,6 +12,8 @@
 #include <unistd.h>
 #include <zstd.h>
 
+#include "service/base/signals.h"
+
 constexpr size_t CHUNK_BYTES = 64 << 10;
 
 /* Fills `text`, and returns false at the end. */
@@ -194,7 +196,7 @@ int unpacker_open(int fd, uint64_t size, struct unpacker **made)
 void unpacker_rewind(struct unpacker *unpacker)
 {
     if (unpacker->process != 0) {
-        (void)kill(unpacker->process, SIGKILL);
+        (void)signal_process(unpacker->process, SIGKILL);
         (void)reap_program(unpacker);
     }
     (void)ZSTD_freeDStream(unpacker->zstd);

@@ -46,6 +46,7 @@ static inline struct walrus_run run_of_entries(const struct walrus_entries *entr
     return run;
 }
 
+/* The number of entries, of which `count` has fewer if lines are joined. */
 static inline uint64_t count_entries(const struct walrus_entries *entries)
 {
     const struct walrus_run run = run_of_entries(entries);

@@ -20,6 +20,7 @@
 #include "base/stamp.h"
 #include "format/name.h"
 #include "store/consume/group_cursor.h"
+#include "store/consume/cursor_report.h"
 #include "store/consume/cursor_table.h"
 #include "store/log/names.h"
 #include "store/consume/successor.h"
@@ -469,7 +470,7 @@ static enum walrus_code record_removal(struct walrus_log *log, const struct tabl
     uint64_t ticket;
     pthread_mutex_lock(&log->names.lock);
     names_removal_record_locked(log, node, keep, namespace_ns, &record);
-    enum walrus_code code = node->topic ? former_names_close_locked(node->topic, error) : WALRUS_OK;
+    enum walrus_code code = node->topic ? former_names_close_locked(node->topic, cursors_have_lag, error) : WALRUS_OK;
     if (code == WALRUS_OK)
         code = catalog_append(&log->catalog, &record, &ticket, error);
     pthread_mutex_unlock(&log->names.lock);

@@ -18,6 +18,7 @@
 
 #include "base/error.h"
 #include "base/stamp.h"
+#include "store/consume/cursor_report.h"
 #include "store/files/must.h"
 #include "store/log/names.h"
 #include "store/topic/former_names.h"
@@ -142,7 +143,7 @@ static enum walrus_code prepare_locked(struct walrus_log *log, struct rename *re
     if (!rename->name || !rename->to)
         return error_set(error, WALRUS_E_NO_MEMORY, 0, "out of memory");
     fill_record_locked(log, rename);
-    return former_names_leave_locked(rename->from->topic, new_name, rename->named_ns, error);
+    return former_names_leave_locked(rename->from->topic, new_name, rename->named_ns, cursors_have_lag, error);
 }
 
 static enum walrus_code store(struct catalog *catalog, struct rename *rename, struct walrus_error *error)

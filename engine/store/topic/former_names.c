@@ -16,7 +16,6 @@
 #include "base/bytes.h"
 #include "base/error.h"
 #include "format/name.h"
-#include "store/consume/cursor_report.h"
 #include "store/topic/topic.h"
 
 struct name_loss {
@@ -271,7 +270,7 @@ static bool is_only_shifted(struct walrus_topic *topic, uint64_t end_sequence)
 }
 
 enum walrus_code former_names_leave_locked(struct walrus_topic *topic, const char *new_name, uint64_t left_ns,
-                                           struct walrus_error *error)
+                                           topic_test *has_lag, struct walrus_error *error)
 {
     struct walrus_log *log = topic->log;
     struct topic_view view;
@@ -284,7 +283,7 @@ enum walrus_code former_names_leave_locked(struct walrus_topic *topic, const cha
     } else if (walrus_name_is_rotation(topic->name, new_name)) {
         present_settings_to_record(topic, &record);
     } else {
-        return former_names_close_locked(topic, error);
+        return former_names_close_locked(topic, has_lag, error);
     }
     enum walrus_code code = append(&log->catalog, record, topic->name, error);
     if (code != WALRUS_OK)
@@ -297,20 +296,19 @@ enum walrus_code former_names_leave_locked(struct walrus_topic *topic, const cha
 }
 
 /* Only its turn leads a group to a deleted topic, so closing that would drop the entries. */
-static bool has_unread_deleted(const struct name_turn *turn)
+static bool has_unread_deleted(const struct name_turn *turn, topic_test *has_lag)
 {
     for (; turn; turn = turn->next) {
-        if (atomic_load(&turn->topic->deleted) && former_names_counts_locked(turn, nullptr) &&
-            cursors_have_lag(turn->topic))
+        if (atomic_load(&turn->topic->deleted) && former_names_counts_locked(turn, nullptr) && has_lag(turn->topic))
             return true;
     }
     return false;
 }
 
-enum walrus_code former_names_close_locked(struct walrus_topic *topic, struct walrus_error *error)
+enum walrus_code former_names_close_locked(struct walrus_topic *topic, topic_test *has_lag, struct walrus_error *error)
 {
     struct name_turn *turns = former_names_turns_locked(&topic->log->names, topic->name);
-    if (!turns || turns->prev->is_closed || (log_has_level(topic->log, 8) && has_unread_deleted(turns)))
+    if (!turns || turns->prev->is_closed || (log_has_level(topic->log, 8) && has_unread_deleted(turns, has_lag)))
         return WALRUS_OK;
     struct name_turn *last = turns->prev;
     struct catalog_record record = record_of_turn(last);

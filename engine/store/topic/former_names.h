@@ -39,12 +39,15 @@ void former_names_settings_locked(const struct name_turn *turn, struct catalog_r
 /* The name that the topic is a rotation of, or NULL. Of several, the one that it has left first. */
 const char *former_names_rotation_of_locked(const struct walrus_topic *topic);
 
+/* Whether some group has entries of the topic left. Cursors are in a higher folder, so the caller passes this. */
+typedef bool topic_test(struct walrus_topic *topic);
+
 /* Call it before the record of a rename. The turn does no harm if the rename then fails. */
 enum walrus_code former_names_leave_locked(struct walrus_topic *topic, const char *new_name, uint64_t left_ns,
-                                           struct walrus_error *error);
+                                           topic_test *has_lag, struct walrus_error *error);
 
 /* Call it before the record that deletes a topic under its name. */
-enum walrus_code former_names_close_locked(struct walrus_topic *topic, struct walrus_error *error);
+enum walrus_code former_names_close_locked(struct walrus_topic *topic, topic_test *has_lag, struct walrus_error *error);
 
 /* Call it when the topic is deleted for good. */
 void former_names_forget_locked(struct walrus_topic *topic);
