@@ -363,6 +363,7 @@ static void test_a_take_joins_lines_up_to_a_job_that_is_due_later(void **state)
     (void)assert_taken_lines(cursor, 0, 0);
     OK(walrus_cursor_close(cursor, &failure));
     walrus_topic_close(topic);
+    temp_log_close(temp);
 }
 
 static void test_a_rate_counts_joined_lines(void **state)
@@ -381,6 +382,7 @@ static void test_a_rate_counts_joined_lines(void **state)
     (void)assert_taken_lines(cursor, 0, 0);
     OK(walrus_cursor_close(cursor, &failure));
     walrus_topic_close(topic);
+    temp_log_close(temp);
 }
 
 static void test_a_rate_counts_the_joined_lines_of_a_read(void **state)
@@ -403,6 +405,7 @@ static void test_a_rate_counts_the_joined_lines_of_a_read(void **state)
     walrus_entries_free(&read);
     OK(walrus_cursor_close(cursor, &failure));
     walrus_topic_close(topic);
+    temp_log_close(temp);
 }
 
 /* Only the results for the first topic are text, so a state with a newline stays one entry. */
