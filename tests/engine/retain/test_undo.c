@@ -209,7 +209,6 @@ static struct walrus_topic *overfill_with_undo(void **state)
         OK(append_even_batch(topic, ENTRY_BYTES, 3));
         consume_to(topic, end);
     }
-    assert_int_equal(undo_of(temp).deleted_topics, 1); /* finished jobs have made all the room */
     return topic;
 }
 
@@ -220,6 +219,7 @@ static void an_append_takes_little_more_than_it_needs(void **state)
     NEEDS_FAULTS(temp);
     memory_disk_knobs(temp->disk)->threads = false;
     struct walrus_topic *topic = overfill_with_undo(state);
+    assert_int_equal(undo_of(temp).deleted_topics, 1); /* finished jobs have made all the room */
     assert_in_range(info_of(topic).first_sequence, 500, 750);
     walrus_topic_close(topic);
     temp_log_close(temp);
