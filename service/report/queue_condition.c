@@ -220,7 +220,8 @@ static void explain_failing(struct buffer *text, const struct service_cursor_rep
     else if (queue_kind_of(report) == QUEUE_OF_PIPE)
         buffer_printf(text, "the pipe has failed or was refused; read its messages, correct it, and start it again");
     else
-        buffer_printf(text, "its pipe or worker has failed; read that program's messages, correct it, and start it again");
+        buffer_printf(text,
+                      "its pipe or worker has failed; read that program's messages, correct it, and start it again");
 }
 
 /* No text suggests `walrus consume`, because by itself that takes the jobs and only prints them. */
