@@ -11,14 +11,18 @@ mount_tests += {
   'records': [[files('records.sh'), '20', '4'], 'programs', 'programs'],
   'records, many readers': [[files('records.sh'), '300', '80'], ['programs', 'extra']],
   'shippers': [files('shippers.sh'), ['programs', 'threads']],
-  'three fills': [files('three_fills.sh'), 'programs'],
-  'three fills, with Kafka': [[files('three_fills.sh'), 'kafka'], ['programs', 'extra']],
   'views': [files('views.sh'), 'programs', 'programs'],
   'work_off on ext4': [[files('work_off.sh'), 'ext4'], ['programs', 'extra']],
   'work_off on tmpfs': [[files('work_off.sh'), 'tmpfs'], 'programs'],
   'work_off on xfs': [[files('work_off.sh'), 'xfs'], ['programs', 'extra']],
   'write': [files('write.sh'), ['programs', 'threads'], ['programs', 'threads']],
 }
+if with_network
+  mount_tests += {
+    'three fills': [files('three_fills.sh'), 'programs'],
+    'three fills, with Kafka': [[files('three_fills.sh'), 'kafka'], ['programs', 'extra']],
+  }
+endif
 uring_cat = executable('uring_cat', 'uring_cat.c', dependencies: uring)
 test('mount page cache', python, args: ['-B', files('page_cache.py')], depends: [walrusfs, walrus_tool, uring_cat],
   env: {'WALRUSFS': walrusfs.full_path(), 'WALRUS': walrus_tool.full_path(), 'URING_CAT': uring_cat.full_path()},
