@@ -354,12 +354,15 @@ static void queue_all_if_due(struct janitor *janitor)
 
 /* ---- undo ---- */
 
-/* On a full disk, consuming must give space back. Undo then frees all that it has gained since the disk had room. */
+/*
+ * On a full disk, consuming must give space back. Undo then frees all that it has gained since the disk had room. It
+ * takes that from consumed entries only, because the gain may include a topic that was deleted while there was room.
+ */
 static uint64_t wanted_by_disk(struct janitor *janitor)
 {
     uint64_t kept = log_undo_bytes(janitor->log);
     if (kept > janitor->undo_allowed_bytes && undo_disk_is_tight(janitor->log))
-        return kept - janitor->undo_allowed_bytes;
+        return min_u64(kept - janitor->undo_allowed_bytes, atomic_load(&janitor->log->undo.consumed_bytes));
     janitor->undo_allowed_bytes = kept;
     return 0;
 }

@@ -209,6 +209,7 @@ static struct walrus_topic *overfill_with_undo(void **state)
         OK(append_even_batch(topic, ENTRY_BYTES, 3));
         consume_to(topic, end);
     }
+    assert_int_equal(undo_of(temp).deleted_topics, 1); /* finished jobs have made all the room */
     return topic;
 }
 
@@ -219,8 +220,21 @@ static void an_append_takes_little_more_than_it_needs(void **state)
     NEEDS_FAULTS(temp);
     memory_disk_knobs(temp->disk)->threads = false;
     struct walrus_topic *topic = overfill_with_undo(state);
-    assert_int_equal(undo_of(temp).deleted_topics, 1); /* finished jobs have made all the room */
     assert_in_range(info_of(topic).first_sequence, 500, 750);
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+}
+
+static void a_janitor_that_first_looks_at_a_full_disk_spares_a_deleted_topic(void **state)
+{
+    struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
+    memory_disk_knobs(temp->disk)->threads = false;
+    struct walrus_topic *topic = overfill_with_undo(state);
+    temp_limit_disk(temp, 1);
+    run_janitor(temp);
+    temp_limit_disk(temp, 0);
+    assert_int_equal(undo_of(temp).deleted_topics, 1);
     walrus_topic_close(topic);
     temp_log_close(temp);
 }
@@ -568,6 +582,7 @@ int main(void)
         LOG_TEST(a_topic_returns_with_settings_and_cursors),
         LOG_TEST(restore_as_and_purge),
         LOG_TEST(an_append_takes_little_more_than_it_needs),
+        LOG_TEST(a_janitor_that_first_looks_at_a_full_disk_spares_a_deleted_topic),
         LOG_TEST(a_full_disk_takes_what_undo_keeps),
         LOG_TEST(the_janitor_makes_room_for_an_append_that_cannot_wait),
         LOG_TEST(nothing_is_kept_while_room_is_made_on_a_full_disk),
