@@ -418,9 +418,14 @@ enum walrus_code names_prepare_removal(struct walrus_topic *topic, bool *keep, s
     uint64_t bytes = topic->blocks.bytes;
     pthread_mutex_unlock(&topic->lock);
     *keep = *keep && undo_has_room_for(topic->log, bytes);
+    pthread_mutex_lock(&topic->log->names.lock);
+    enum walrus_code code = former_names_reopen_locked(topic, cursors_have_lag, error);
+    pthread_mutex_unlock(&topic->log->names.lock);
+    if (code != WALRUS_OK)
+        return code;
     /* To recovery, the deletion says that the topic's batches with others need it no more: they are durable. */
-    enum walrus_code code = *keep ? catalog_require(&topic->log->catalog, FORMAT_UNLINKED, error)
-                                  : topic_settle_batches(topic, true, error);
+    code = *keep ? catalog_require(&topic->log->catalog, FORMAT_UNLINKED, error)
+                 : topic_settle_batches(topic, true, error);
     if (code == WALRUS_OK && !*keep)
         code = successor_record_losses(topic, error);
     if (code == WALRUS_OK)

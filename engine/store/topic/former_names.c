@@ -175,16 +175,30 @@ static void close_turn(struct name_turn *turn)
     }
 }
 
-/* Makes it the name's last turn. NULL when out of memory. */
+/* Also opens all later turns of the name, so that the closed ones stay in front. */
+static void reopen_turn(struct name_turn *turn)
+{
+    for (; turn && turn->is_closed; turn = turn->next) {
+        turn->is_closed = false;
+        if (turn->topic)
+            former_names_note_unlinked_locked(turn->topic);
+    }
+}
+
+/* Makes it the name's last turn, unless the record only reopens it. NULL when out of memory. */
 static struct name_turn *put_turn(struct former_name *name, struct name_turn **turns,
                                   const struct catalog_record *record)
 {
-    struct turn_settings *settings = record->has_settings ? settings_from_record(record) : nullptr;
-    if (record->has_settings && !settings)
-        return nullptr;
     struct name_turn *turn = *turns;
     while (turn && turn->name != name)
         turn = turn->next_of_topic;
+    if (turn && turn->is_closed && !record->is_closed && turn->left_ns == record->time_ns) {
+        reopen_turn(turn);
+        return turn;
+    }
+    struct turn_settings *settings = record->has_settings ? settings_from_record(record) : nullptr;
+    if (record->has_settings && !settings)
+        return nullptr;
     if (turn) {
         DL_DELETE(name->turns, turn);
     } else {
@@ -317,6 +331,29 @@ enum walrus_code former_names_close_locked(struct walrus_topic *topic, topic_tes
     if (code == WALRUS_OK)
         close_turn(last);
     return code;
+}
+
+static bool is_in_use(struct topic_table *table, const struct former_name *name)
+{
+    return !name->turns->prev->is_closed || table_find(table, name->text, strlen(name->text));
+}
+
+enum walrus_code former_names_reopen_locked(struct walrus_topic *topic, topic_test *has_lag, struct walrus_error *error)
+{
+    struct walrus_log *log = topic->log;
+    if (!log_has_level(log, 8))
+        return WALRUS_OK;
+    for (struct name_turn *turn = topic->turns; turn; turn = turn->next_of_topic) {
+        if (!turn->is_closed || !is_rotation(turn) || !is_in_use(&log->names, turn->name) || !has_lag(topic))
+            continue;
+        struct catalog_record record = record_of_turn(turn);
+        record.is_closed = false;
+        const enum walrus_code code = append(&log->catalog, record, turn->name->text, error);
+        if (code != WALRUS_OK)
+            return code;
+        reopen_turn(turn);
+    }
+    return WALRUS_OK;
 }
 
 void former_names_attach(struct topic_table *table, struct name_turn *turns, struct walrus_topic *topic)

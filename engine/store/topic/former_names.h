@@ -49,6 +49,10 @@ enum walrus_code former_names_leave_locked(struct walrus_topic *topic, const cha
 /* Call it before the record that deletes a topic under its name. */
 enum walrus_code former_names_close_locked(struct walrus_topic *topic, topic_test *has_lag, struct walrus_error *error);
 
+/* Call it before a topic is deleted. If it is an unread rotation of a name in use, its groups can then finish it. */
+enum walrus_code former_names_reopen_locked(struct walrus_topic *topic, topic_test *has_lag,
+                                            struct walrus_error *error);
+
 /* Call it when the topic is deleted for good. */
 void former_names_forget_locked(struct walrus_topic *topic);
 

@@ -163,6 +163,47 @@ static void a_name_goes_on_while_a_group_has_entries_left_in_a_deleted_rotation(
     temp_log_close(temp);
 }
 
+/* As when logrotate's delaycompress comes after somebody has removed the log. */
+static void deleting_an_unread_rotation_keeps_it_readable_if_the_name_is_in_use_again(void **state)
+{
+    bool restorable = false;
+    char wanted[LIST_BYTES];
+    struct temp_log *temp = undo_log(state, 1 << 20);
+    make_used_topic(temp, "app");
+    move(temp, "app", "app.2");
+    struct walrus_topic *rotated = line_topic(temp, "app.2");
+    (void)snprintf(wanted, sizeof wanted, "app.2" WALRUS_DELETED_INFIX "%" PRIu64 "(app)app.1(app)app()",
+                   info_of(rotated).id);
+    walrus_topic_close(rotated);
+    assert_int_equal(cursor_of(temp, "app"), 0);
+    move(temp, "app", "app.1");
+    walrus_topic_close(line_topic(temp, "app"));
+    OK(walrus_topic_unlink(temp->log, "app", &restorable, &failure));
+    walrus_topic_close(line_topic(temp, "app"));
+    OK(walrus_topic_unlink(temp->log, "app.2", &restorable, &failure));
+    expect_holders(temp, "app", wanted);
+    reopen(temp);
+    expect_holders(temp, "app", wanted);
+    rewrite_catalog(temp);
+    expect_holders(temp, "app", wanted);
+    temp_log_close(temp);
+}
+
+/* As in "rm app*". */
+static void deleting_a_topic_and_then_its_rotations_leaves_nothing_to_read(void **state)
+{
+    bool restorable = false;
+    struct temp_log *temp = undo_log(state, 1 << 20);
+    make_used_topic(temp, "app");
+    move(temp, "app", "app.1");
+    walrus_topic_close(line_topic(temp, "app"));
+    OK(walrus_topic_unlink(temp->log, "app", &restorable, &failure));
+    OK(walrus_topic_unlink(temp->log, "app.1", &restorable, &failure));
+    walrus_topic_close(line_topic(temp, "app"));
+    expect_holders(temp, "app", "app()");
+    temp_log_close(temp);
+}
+
 static void a_successor_gets_the_settings_of_the_moment_of_the_rotation(void **state)
 {
     struct temp_log *temp = undo_log(state, 1 << 20);
@@ -287,6 +328,8 @@ int main(void)
         LOG_TEST(a_rotation_lasts_through_later_rotations_only),
         LOG_TEST(another_rename_starts_a_rotated_name_anew),
         LOG_TEST(a_name_goes_on_while_a_group_has_entries_left_in_a_deleted_rotation),
+        LOG_TEST(deleting_an_unread_rotation_keeps_it_readable_if_the_name_is_in_use_again),
+        LOG_TEST(deleting_a_topic_and_then_its_rotations_leaves_nothing_to_read),
         LOG_TEST(a_successor_gets_the_settings_of_the_moment_of_the_rotation),
         LOG_TEST(a_successor_gets_a_framing_unless_it_was_guessed),
         LOG_TEST(a_successor_gets_no_permission_that_its_creator_has_not_asked_for),

@@ -249,6 +249,16 @@ class Names(MountTest):
         self.append("t", "new\n")
         self.assertNotIn("age:30d", self.command("topic", "config", "t"))
 
+    def test_compressing_an_unread_rotation_loses_nothing_after_the_log_was_removed_and_written_again(self):
+        self.append("t", "1\n2\n3\n")
+        self.command("consume", "-n", 1, "t")
+        self.rotate("removed\n")
+        (self.mnt / "t").unlink()
+        self.append("t", "4\n")
+        run("gzip", self.mnt / "t.1")
+        self.assertEqual(run("head", "-n", 1, self.mnt / ".drain/t"), "2\n")
+        self.assertEqual(self.command("consume", "t").split(), ["3", "4"])
+
     def test_a_staged_topic_follows_the_one_that_was_kept_as_old(self):
         self.append("t", "1\n2\n")
         self.command("consume", "-n", 1, "t")
