@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "service/base/clock.h"
 #include "service/base/shell_word.h"
 #include "service/core/compression.h"
 #include "service/core/result_list.h"
@@ -17,6 +18,8 @@
 #include "tools/cli/location.h"
 #include "tools/cli/log_notes.h"
 #include "tools/cli/remote_log.h"
+
+static constexpr uint64_t DAEMON_WAIT_MS = 10'000;
 
 /* While a command that adds entries has the log open in its own process. */
 static struct {
@@ -76,6 +79,20 @@ static void turn_undo_on(struct service *log)
         (void)service_undo_configure(log, &settings, NULL);
 }
 
+/* A daemon that recovers or closes a large log, or waits for its revival, holds it for seconds without a socket. */
+static enum walrus_code open_after_daemon(const struct walrus_options *options, struct service **log,
+                                          struct walrus_error *error)
+{
+    const uint64_t end_ms = monotonic_ms() + (options->lock_wait_ms > 0 ? DAEMON_WAIT_MS : 0);
+    enum walrus_code code;
+
+    do {
+        code = service_open(options, log, error);
+    } while (code == WALRUS_E_BUSY && strstr(error->message, "(walrusfs)") != nullptr && cli_stop_signal() == 0 &&
+             monotonic_ms() < end_ms);
+    return code;
+}
+
 /* Only a command that may create the log stores WALRUS_COMPRESS. It goes on if that fails, as on a full disk. */
 static enum walrus_code open_here_or_served(const struct walrus_options *options, struct service **log,
                                             struct walrus_error *error)
@@ -89,7 +106,7 @@ static enum walrus_code open_here_or_served(const struct walrus_options *options
         return code;
     const bool before = walrus_compress_new_logs(compression.setting != WALRUS_COMPRESSION_OFF);
     own.batch_entries_max = RESULTS_MAX; /* as in a daemon; the commands limit their other batches themselves */
-    code = service_open(&own, &opened, error);
+    code = open_after_daemon(&own, &opened, error);
     (void)walrus_compress_new_logs(before);
     if (code != WALRUS_OK)
         return code;

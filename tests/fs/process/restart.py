@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """walrus restart: under load, with blocked callers, with successors that fail, and under supervisors."""
 import concurrent.futures
+import contextlib
 import fcntl
 import os
 import pathlib
@@ -207,6 +208,20 @@ class Restart(MountTest):
         self.mount()
         self.install(f"#!/bin/sh\nprintf S >&3\nhead -c 2 <&3 >/dev/null\nflock -n {self.log} true || echo held >&2\n")
         self.fail_to_restart("failed: held")
+
+    def test_a_command_waits_for_a_daemon_that_is_slow_to_return(self):
+        """The lock names the dead daemon until its successor has recovered the log, which can take seconds."""
+        self.mount("-o", "revive")
+        self.install(f"#!/bin/sh\nuntil [ -e {self.work}/go ]; do sleep 0.05; done\nexec {WALRUSFS} \"$@\"\n")
+        os.kill(pid := self.daemon(), signal.SIGKILL)
+        wait_until(lambda: not is_running(pid), "the daemon is gone")
+        (self.work / "line").write_text("kept\n")
+        producer = self.spawn(WALRUS, "-D", "data", "produce", "t", "line")
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            producer.wait(2.5)
+        (self.work / "go").touch()
+        self.assertEqual(producer.wait(), 0)
+        self.assertEqual((self.mnt / "t").read_text(), "kept\n")
 
     def test_sigterm_during_the_pause_reaches_the_new_daemon(self):
         self.mount()
