@@ -20,7 +20,7 @@ import time
 import unittest
 
 from support.checks import PATIENCE_SECONDS, wait_until
-from support.plain_mount import MountTest, run_mount_tests
+from support.plain_mount import MountTest, open_as, run_mount_tests
 
 ROUNDS = 60 * int(os.environ.get("WALRUS_TEST_EPISODES", "4"))
 APPEND = os.O_WRONLY | os.O_APPEND
@@ -155,6 +155,24 @@ class Paths(Case):
         old = self.open("t")
         self.trim(1)
         self.assertEqual([os.fstat(fd).st_size for fd in (self.open("t"), old)], [6, 12])
+
+    def test_a_download_that_sed_overtakes_outlives_a_trim(self):
+        """sed reads through the page cache, so a download that stayed on its inode would fail at trimmed entries."""
+        with open(self.topic, "ab") as topic:
+            topic.write(LINE * 200_000)
+        with concurrent.futures.ThreadPoolExecutor(1) as thread, OpenGate(self.mnt, FAN_CLASS_CONTENT) as gate:
+            gate.arm()
+            download = thread.submit(self.open, "t")
+            gate.await_open(download)
+            time.sleep(0.02)  # for 5 ms after a lookup, others get another inode
+            self.addCleanup(os.close, open_as("sed", self.topic))
+        with tempfile.TemporaryFile(buffering=0) as sink:
+            os.sendfile(sink.fileno(), download.result(), None, len(LINE))
+            self.trim(200_000)
+            while os.sendfile(sink.fileno(), download.result(), None, 1 << 20):
+                pass
+            sink.seek(0)
+            self.assertTrue(sink.read() == LINE * 200_001, "the download has other bytes")
 
     def test_fluent_bit_has_one_path_for_good(self):
         """It stops following a file if that path changes, or leads to another inode number."""
