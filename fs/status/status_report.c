@@ -33,6 +33,8 @@ struct queue_row {
     const char *topic;
     uint64_t consumed;
     struct group_report group;
+    char *rotation_of; /* only for a failing pipe */
+    bool shares_note;  /* with another queue of that pipe */
 };
 
 struct status_report {
@@ -129,6 +131,36 @@ static int compare_queues(const void *a, const void *b)
     return order != 0 ? order : strcmp(left->group.name, right->group.name);
 }
 
+static bool is_of_same_failed_pipe(const struct queue_row *rotation, const struct queue_row *other)
+{
+    return other->group.condition == QUEUE_FAILING && strcmp(other->group.name, rotation->group.name) == 0 &&
+           strcmp(other->rotation_of != nullptr ? other->rotation_of : other->topic, rotation->rotation_of) == 0;
+}
+
+/* A failed pipe gets one note for its input and the rotations of it. That is the input's, if lines wait there. */
+static void join_notes_of_rotations(struct status_report *report, struct service *log)
+{
+    char base[WALRUS_NAME_MAX + 1];
+
+    for (size_t i = 0; i < report->queue_count; i++) {
+        struct queue_row *queue = &report->queues[i];
+        const bool may_be_pipe = queue->group.is_serial || strncmp(queue->group.name, "pipe:", strlen("pipe:")) == 0;
+
+        if (queue->group.condition == QUEUE_FAILING && may_be_pipe &&
+            topic_is_rotation(log, READ_NO_WAIT, queue->topic, base)) {
+            queue->rotation_of = strdup(base);
+        }
+    }
+    for (size_t i = 0; i < report->queue_count; i++) {
+        struct queue_row *queue = &report->queues[i];
+
+        for (size_t j = 0; queue->rotation_of != nullptr && !queue->shares_note && j < report->queue_count; j++) {
+            queue->shares_note =
+                j != i && !report->queues[j].shares_note && is_of_same_failed_pipe(queue, &report->queues[j]);
+        }
+    }
+}
+
 static bool is_partial(enum walrus_code code, const struct walrus_error *error)
 {
     return code == WALRUS_E_IO && error->system_errno == SERVICE_INCOMPLETE;
@@ -164,6 +196,7 @@ struct status_report *status_report_read(struct service *log, const atomic_bool 
     if (report->queue_count > 0) {
         qsort(report->queues, report->queue_count, sizeof *report->queues, compare_queues);
     }
+    join_notes_of_rotations(report, log);
     report->taken_ms = monotonic_ms();
     return report;
 }
@@ -174,6 +207,9 @@ void status_report_free(struct status_report *report)
         unused_groups_free(&report->unused);
         topic_names_free(&report->names);
         free(report->topics);
+        for (size_t i = 0; i < report->queue_count; i++) {
+            free(report->queues[i].rotation_of);
+        }
         free(report->queues);
         free(report);
     }
@@ -434,7 +470,8 @@ static json_t *queues_json(const struct status_report *report, const struct stat
         if (place != NULL) {
             json_array_append_new(place, queue_json(queue, query->program));
         }
-        if ((queue->group.cursor.damaged || queue_needs_attention(queue->group.condition)) && has_room(&troubled)) {
+        if ((queue->group.cursor.damaged || (queue_needs_attention(queue->group.condition) && !queue->shares_note)) &&
+            has_room(&troubled)) {
             json_array_append_new(troubled.rows, queue_json(queue, query->program));
         }
     }

@@ -425,7 +425,7 @@ static int report_cursor(const struct walrus_cursor_info *cursor, void *context)
     /* The call fails only for a cursor that has just been deleted. */
     if (walrus_cursor_find(walk->topic, cursor->group, NULL, &parts, NULL) == WALRUS_OK)
         report->cursor.handle_count = report->activity.workers; /* without those that are away */
-    waiting_complete_report(walk->topic, report);
+    waiting_complete_report(walk->service->log, walk->topic, report);
     find_held_job(walk->topic, report);
     (void)walrus_group_find(walk->service->log, cursor->group, NULL, &settings, NULL);
     report->is_paused = settings.is_paused;

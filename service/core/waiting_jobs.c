@@ -1,9 +1,11 @@
 #include "service/core/waiting_jobs.h"
 
+#include <stdio.h>
 #include <string.h>
 #include <sys/param.h>
 
 #include <walrus/walrus_broker.h>
+#include <walrus/walrus_daemon.h>
 #include <walrus/walrus_metadata.h>
 
 #include "service/base/clock.h"
@@ -154,10 +156,54 @@ static bool has_failed_pipe(struct walrus_topic *topic, const char *group)
            strcmp(offset.text, PIPE_FAILED_TEXT) == 0;
 }
 
-void waiting_complete_report(struct walrus_topic *topic, struct service_cursor_report *report)
+struct rotation_search {
+    struct walrus_log *log;
+    const char *group;
+    uint64_t topic_id;              /* the search ends at this holder */
+    char name[WALRUS_NAME_MAX + 1]; /* that the pipe reads */
+    bool has_failed;
+};
+
+static int note_read_name(const struct walrus_name_holder *holder, void *context)
+{
+    struct rotation_search *search = context;
+
+    search->topic_id = holder->id;
+    (void)snprintf(search->name, sizeof search->name, "%s",
+                   holder->rotation_of[0] != '\0' ? holder->rotation_of : holder->name);
+    return 0;
+}
+
+static int note_failed_holder(const struct walrus_name_holder *holder, void *context)
+{
+    struct rotation_search *search = context;
+    struct walrus_topic *topic = nullptr;
+
+    if (holder->id == search->topic_id)
+        return 1;
+    if (!holder->is_finished &&
+        walrus_topic_open(search->log, holder->name, 0, nullptr, &topic, nullptr) == WALRUS_OK) {
+        search->has_failed = has_failed_pipe(topic, search->group);
+        walrus_topic_close(topic);
+    }
+    return search->has_failed;
+}
+
+/* A topic that has got the name since a pipe failed has no mark of its own, but its lines wait for the same reason. */
+static bool follows_failed_pipe(struct walrus_log *log, const struct service_cursor_report *report)
+{
+    struct rotation_search search = {.log = log, .group = report->cursor.group};
+
+    if (walrus_name_holders(log, report->topic, nullptr, UINT64_MAX, note_read_name, &search, nullptr) == WALRUS_OK)
+        (void)walrus_name_holders(log, search.name, search.group, UINT64_MAX, note_failed_holder, &search, nullptr);
+    return search.has_failed;
+}
+
+void waiting_complete_report(struct walrus_log *log, struct walrus_topic *topic, struct service_cursor_report *report)
 {
     const char *group = report->cursor.group;
     const bool is_copy = strncmp(group, "copy:", strlen("copy:")) == 0;
+    const bool may_be_pipe = report->limits.is_serial || strncmp(group, "pipe:", strlen("pipe:")) == 0;
     struct walrus_topic_info info;
     if (report->cursor.lag_entries > 0 && report->activity.workers == 0 && !report->activity.has_kafka_members) {
         const struct first_jobs first = find_first_jobs(topic, group);
@@ -169,7 +215,8 @@ void waiting_complete_report(struct walrus_topic *topic, struct service_cursor_r
             drop_foreign_jobs(report, first.count);
         report->has_letters = strcmp(group, "default") == 0 && walrus_topic_has_dead_letters(topic) &&
                               walrus_topic_info(topic, &info, NULL) == WALRUS_OK && waiting_letters(topic, &info) > 0;
-        report->activity.has_just_failed |= has_failed_pipe(topic, group);
+        report->activity.has_just_failed |=
+            has_failed_pipe(topic, group) || (may_be_pipe && follows_failed_pipe(log, report));
     }
     report->ready_ns = find_ready_ns(topic, report);
     if (is_copy)

@@ -17,6 +17,6 @@ bool waiting_for_first_worker(struct walrus_topic *topic, const struct walrus_to
  * Sets `ready_ns`, `has_letters` and what a pipe or a copy has left at its cursor. It also does what a worker would:
  * jobs for later count as delayed, and those that were redriven to another group are no lag.
  */
-void waiting_complete_report(struct walrus_topic *topic, struct service_cursor_report *report);
+void waiting_complete_report(struct walrus_log *log, struct walrus_topic *topic, struct service_cursor_report *report);
 
 #endif

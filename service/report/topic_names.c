@@ -200,19 +200,18 @@ static int note_rotation(const void *row, void *result)
 {
     const char *base = ((const struct walrus_name_holder *)row)->rotation_of;
 
-    *(bool *)result = base != nullptr && base[0] != '\0';
+    (void)snprintf(result, WALRUS_NAME_MAX + 1, "%s", base != nullptr ? base : "");
     return 0;
 }
 
-/* No reader of a name finishes any other deleted topic. */
-static bool is_rotation(struct service *log, enum read_mode mode, const char *alias)
+bool topic_is_rotation(struct service *log, enum read_mode mode, const char *name, char base[WALRUS_NAME_MAX + 1])
 {
-    bool result = false;
-    struct query query = {QUERY_NAME_HOLDERS, .name = alias, .start = UINT64_MAX, .visit = note_rotation,
-                          .context = &result};
+    struct query query = {QUERY_NAME_HOLDERS, .name = name, .start = UINT64_MAX, .visit = note_rotation,
+                          .context = base};
 
+    base[0] = '\0';
     (void)service_query(log, &query, mode, &(struct walrus_error){});
-    return result;
+    return base[0] != '\0';
 }
 
 void topic_names_add_unfinished(struct service *log, enum read_mode mode, struct topic_names *names)
@@ -230,7 +229,10 @@ void topic_names_add_unfinished(struct service *log, enum read_mode mode, struct
                                          MIN(search.candidates.count - done, NAMES_PER_REQUEST), &reader, mode,
                                          &ignored);
     for (size_t i = 0; i < unfinished.count; i++) {
-        if (is_rotation(log, mode, unfinished.names[i]))
+        char base[WALRUS_NAME_MAX + 1];
+
+        /* No reader of a name finishes any other deleted topic. */
+        if (topic_is_rotation(log, mode, unfinished.names[i], base))
             (void)topic_names_add(names, unfinished.names[i]);
     }
     topic_names_free(&unfinished);

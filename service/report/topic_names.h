@@ -34,6 +34,8 @@ bool topic_names_is_partitioned(const struct topic_names *names, size_t i);
 void topic_names_free(struct topic_names *names);
 /* True if the topic is below `name_space`, or is that name itself. NULL matches all. */
 bool topic_is_in(const char *name, const char *name_space);
+/* True if the topic is known to be a rotation. `base` is then the name that it has left. */
+bool topic_is_rotation(struct service *log, enum read_mode mode, const char *name, char base[WALRUS_NAME_MAX + 1]);
 enum walrus_code topics_no_memory(struct walrus_error *error);
 
 #endif

@@ -54,6 +54,27 @@ class Decisions(StagedTest):
         self.succeed("pipe", "-g", "own", "web", "errors", "cat")
         self.assertEqual((self.mnt / "errors").read_text(), "good\nbad\ngood\n" * 2)
 
+    def test_a_failed_pipe_has_one_note_after_rotations(self):
+        def await_notes(*notes, **conditions):
+            problems = self.problems(self.await_conditions(**conditions))
+            self.assertEqual([(problem["topic"], problem["condition"]) for problem in problems], list(notes))
+            self.assertIn("bad", paste(problems[0]["command"], self.command))
+        self.fail_pipe("web", "errors")
+        deleted = f"web.1.deleted-{self.objects('topic', 'info', 'web')[0]['id']}"
+        (self.mnt / "web").rename(self.mnt / "web.1")
+        self.fill("web", 0)
+        await_notes(("web.1", "failing"), **{"web": "idle", "web.1": "failing"})
+        self.fill("web", 1)
+        await_notes(("web", "failing"), **{"web": "failing", "web.1": "failing"})
+        (self.mnt / "web.1").unlink()
+        await_notes(("web", "failing"), **{"web": "failing", deleted: "failing"})
+        (self.mnt / "web").rename(self.mnt / "web.1")
+        self.fill("web", 1)
+        await_notes(("web", "failing"), **{"web": "failing", "web.1": "failing", deleted: "failing"})
+        self.succeed("pipe", "--changed", "web", "errors", "cat")
+        self.fill("web", 1)
+        self.assertEqual(self.conditions(), {"web": "no workers", "web.1": "idle"})
+
     def test_a_pipe_that_cannot_start(self):
         commands = {"missing": (["--changed", "--each-line"], "no-such-command"), "unproved": (["--changed"], "sort"),
                     "changed": ([], "cat"), "named": (["-g", "own"], "sort")}
