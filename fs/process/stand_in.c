@@ -66,6 +66,7 @@ int stand_in_run(int fd, pid_t daemon)
             (void)signal_process(daemon, (int)received.ssi_signo);
         }
     }
+    (void)signal(SIGCHLD, SIG_DFL); /* the leak checker waits for a child of its own when the process exits */
     if (exit_code < 0) {
         report("the daemon (process %d) was killed or crashed", (int)daemon);
     }
