@@ -35,22 +35,23 @@ and has not been written for a second. Zeros before a line are dropped, and a li
 
 A log's rotated files go to its topic too, oldest first. Their names are the log's name followed by a dot and a number or by a date,
 as in _app.log.1_ and _app.log-20270105.gz_. Names such as _worker-1_, _app.log.old_, _app-20270105.log_ and
-_old/app.log.1_, and the targets of a link, count once the copy has found its last file under such a name; until then they are
-logs of their own. Rotated files from before the first start are copied only if an argument matches them. At most eight files of a
+_old/app.log.1_, and the targets of a link, are logs of their own until the copy finds its last file under such a name.
+Rotated files from before the first start are copied only if an argument matches them. At most eight files of a
 log may be written at a time.
 
-_app.log.tmp_ belongs to the log only if the copy knew that very file as _app.log_, as during logrotate's _renamecopy_. Any other
-is a log of its own. If it is older than _app.log_, it waits until it has rested for a minute, because it may become _app.log.1_.
+Dates give the order, and so do numbers, counted from the file last copied. Otherwise the files' times decide. If those are lost
+too, the log is refused.
 
-Rotated files are looked for in the log's directory, in the ones directly in it, and in the _olddir_ that _/etc/logrotate.conf_ or
-_/etc/logrotate.d_ gives the log when the command starts. It unpacks gzip and zstd itself, and needs the programs *xz*, *bzip2*
-and *lz4* for those formats.
+_app.log.tmp_ is a log of its own, unless the copy knew it as _app.log_. If it is the older one, both wait up to a minute for
+logrotate's _renamecopy_.
 
-The command knows a file by its first line and by the bytes before its position, under any name. So it cannot notice that a file
-was truncated and then filled beyond that position with the same lines, or that an empty one was filled and truncated without a
-rotated file in sight. If a log has left no file while the command was down, the next run with the same arguments reports that,
-because the log may have grown before. It does not if the last run found the log unchanged for a day, or if its name ends with
-_.tmp_.
+Rotated files are looked for in the log's directory, in those directly in it, and in the _olddir_ that _/etc/logrotate.conf_ or
+_/etc/logrotate.d_ gives at the start. Archives can be gzip or zstd, or need the programs *xz*, *bzip2* or *lz4*.
+
+The command knows a file by its first line and by the bytes before its position. So it cannot notice that a file was truncated and
+then refilled with the same lines, or an empty one with any lines, unless a rotated file is in sight. If a log has left no file, the
+next run with the same arguments reports that, except for a name that ends with _.tmp_. It still exits with 0 if the log had been
+idle for a day.
 
 The command syncs a file before it sends its lines. With *--follow*, it keeps a deleted file open until it has rested for ten
 seconds, or for ten minutes while the target is down. Where inotify reports nothing, as on NFS, it looks every two seconds.

@@ -39,7 +39,10 @@ struct file_mark {
     uint64_t id;          /* a checksum of the inode's number and birth time */
     uint64_t start;       /* of the first line */
     uint64_t first_bytes; /* 0: the file had no line yet */
-    uint64_t first_sum;
+    union {
+        uint64_t first_sum;
+        uint64_t empty_ns; /* without a line: when the file was last modified, or 0 */
+    };
     uint64_t offset;     /* of the next line */
     uint64_t tail_sum;   /* of the bytes before that */
     uint64_t done_bytes; /* the file's size, once it is rotated and all of it is copied; otherwise 0 */
@@ -54,13 +57,13 @@ struct file_place {
     unsigned count;
     struct file_mark marks[FILE_MARKS_MAX]; /* oldest first */
     char directory[240];                    /* of the last marked file that lay in another one than the log, or "" */
-    bool is_idle;                           /* no more lines are expected, so the log is not missed if it goes away */
+    bool is_idle;                           /* no more lines are expected, so it is no failure if the log goes away */
 };
 
-/* Whether the log's newest file was likely to grow when the copy last saw it. */
+/* Whether the log's newest file could grow when the copy last saw it. */
 static inline bool file_place_is_open(const struct file_place *place)
 {
-    return !place->is_idle && place->count > 0 && place->marks[place->count - 1].done_bytes == 0;
+    return place->count > 0 && place->marks[place->count - 1].done_bytes == 0;
 }
 
 /* False if the text is not that of a place. */

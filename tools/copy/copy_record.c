@@ -120,19 +120,23 @@ void copy_record_count_logs(struct copier *copier)
     for (const struct route *route = copier->routes; route != nullptr; route = route->hh.next) {
         if (!route->file->has_seen_place && !route->is_rotation && route->told == 0)
             return;
-        found += route->file->was_open;
-        open += !route->is_rotation && file_place_is_open(&route->file->place);
+        found += route->file->first_count;
+        open += route->is_rotation ? 0 : file_log_count(route->file);
     }
     if ((copier->has_counted_logs && open == copier->open_logs) || copier->has_told_of_record ||
         !find_key_of_logs(copier, key) || !has_worked(copier, find_place(copier, &place, &error), &error))
         return;
     const char *slot = strstr(place.text, key);
     const uint64_t stored = slot != nullptr ? strtoull(slot + KEY_BYTES, nullptr, 16) : 0;
-    if (!copier->has_counted_logs && found < stored) {
+    if (!copier->has_counted_logs && found % FILE_COUNT_IDLE < stored % FILE_COUNT_IDLE) {
         cli_note(copier->cli, "missed any new lines of %" PRIu64 " of the last run's logs, whose files are gone",
-                 stored - found);
+                 (stored - found) % FILE_COUNT_IDLE);
         copier->has_lost = true;
     }
+    /* Old daily logs are removed all the time, so this is no failure. */
+    if (!copier->has_counted_logs && found / FILE_COUNT_IDLE < stored / FILE_COUNT_IDLE)
+        cli_note(copier->cli, "%" PRIu64 " of the last run's idle logs have left no file; any new lines are not copied",
+                 stored / FILE_COUNT_IDLE - found / FILE_COUNT_IDLE);
     copier->has_counted_logs = true;
     copier->open_logs = open;
     if (open != stored)

@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -12,10 +13,11 @@
 #include "service/base/array.h"
 #include "service/base/clock.h"
 #include "service/base/crc.h"
-#include "tools/copy/copy_names.h"
+#include "tools/copy/file_order.h"
 
 constexpr uint64_t SECOND_NS = 1'000'000'000;
 constexpr unsigned LOOKS_MAX = 8;
+constexpr uint64_t WRITE_MS = 50; /* that may pass between a write's new time and its new size */
 
 /* ---- single files ---- */
 
@@ -223,7 +225,9 @@ static int compare_parts(const void *a, const void *b)
     const char *number = left->path + name_next_number(left->path, 0) + 1;
     int order = compare_numbers(left->role == PART_LIVE, right->role == PART_LIVE);
 
-    order = order != 0 ? order : compare_numbers(left->number - 1, right->number - 1);
+    order = order != 0 ? order
+                       : compare_numbers(left->is_adrift ? UINT_MAX : left->number - 1,
+                                         right->is_adrift ? UINT_MAX : right->number - 1);
     order = order != 0 ? order : compare_numbers(left->modified_ns, right->modified_ns);
     return order != 0 ? order : strverscmp(left->path, right->path) * (strspn(number, "0123456789") < 4 ? -1 : 1);
 }
@@ -324,19 +328,21 @@ static bool may_match(const struct look *look, enum match match, struct file_par
     const bool is_new = part->modified_ns > look->log->place.floor_ns;
     struct file_part *original = find_id(look->parts, mark->id);
 
+    /* renamecopy has copied and deleted a file that is still open. */
+    if (mark->first_bytes == 0 && part != original && !file_part_is_packed(part))
+        return match == MATCH_COPIED && part->has_rotated_name && original != nullptr && original->role == PART_HELD &&
+               part->size == original->size && is_start_of(part, original);
     /*
      * The mark of a file without a line has only its id. Once that file is out of sight, the next archive has it, or an
      * old one that has no line either.
      */
     if (mark->first_bytes == 0 && part != original)
         return match == (is_new ? MATCH_COPIED : MATCH_OLD) && part->has_rotated_name &&
-               part->path[name_unpacked_bytes(part->path)] != '\0' &&
                (original == nullptr || original->role == PART_HELD) &&
                (is_new || (file_part_open(part) &&
                            file_mark_start(&part->reader, &(struct file_mark){}, true) == FILE_HAS_NO_LINE));
     /* Another program's log, such as worker-1 beside worker, may well begin with the same lines. */
-    if (match != MATCH_RENAMED && part->role == PART_STRANGER && part->id != mark->id &&
-        part->path[name_unpacked_bytes(part->path)] == '\0' &&
+    if (match != MATCH_RENAMED && part->role == PART_STRANGER && part->id != mark->id && !file_part_is_packed(part) &&
         ((part->born_ns != 0 && part->born_ns <= look->log->place.floor_ns) ||
          (match == MATCH_OVERTAKEN && is_beside(part->path, look->log->path))))
         return false;
@@ -382,6 +388,9 @@ static void match_mark(const struct look *look, enum match match, unsigned index
             continue;
         if (match == MATCH_OVERTAKEN && file_mark_start(&part->reader, &mark, true) == FILE_IS_TEXT)
             file_mark_end(&part->reader, &mark, true);
+        /* An archive gets an empty file's mark by its time. A first run marks the live file before older ones. */
+        part->is_adrift = part->role == PART_ROTATED && mark.done_bytes == 0 && mark.offset == mark.start &&
+                          (mark.first_bytes == 0 ? file_part_is_packed(part) : index > 0 || place->floor_ns == 1);
         mark.id = part->id;
         part->mark = mark;
         part->number = index + 1;
@@ -424,6 +433,82 @@ static bool match_marks(struct look *look)
     return needs_more;
 }
 
+/* ---- a live file that had no line ---- */
+
+/* Such a file has no bytes that show a truncation. Returns it if it has changed, and no new rotation explains that. */
+static struct file_part *find_changed_empty(const struct file_parts *parts)
+{
+    struct file_part *live = parts->count > 0 ? &parts->items[parts->count - 1] : nullptr;
+
+    if (live == nullptr || live->role != PART_LIVE || live->number == 0 || live->mark.first_bytes > 0)
+        return nullptr;
+    const uint64_t since_ns = live->mark.empty_ns;
+    bool is_explained = since_ns == 0 || since_ns == live->modified_ns;
+
+    for (const struct file_part *part = parts->items; part < live; part++)
+        is_explained |= part->role == PART_ROTATED && MAX(file_part_made_ns(part), part->modified_ns) > since_ns &&
+                        (part->number == 0 || !file_part_is_packed(part));
+    if (is_explained)
+        live->mark.empty_ns = live->modified_ns;
+    return is_explained ? nullptr : live;
+}
+
+static bool is_backup(const struct file_parts *parts, struct file_part *part)
+{
+    for (struct file_part *other = parts->items; other < parts->items + parts->count; other++) {
+        if (other->role == PART_ROTATED && other->size == part->size && is_start_of(part, other))
+            return true;
+    }
+    return false;
+}
+
+/* Looks among the strangers for what copytruncate may have made of the file. ESTALE if it has found the olddir. */
+static void find_copy_of_empty(struct file_log *log, struct file_parts *parts, struct file_part *live)
+{
+    struct file_place *place = &log->place;
+    const uint64_t since_ns = live->mark.empty_ns;
+    bool has_rotations = place->shape != 0;
+    bool has_copy = false;
+
+    live->mark.empty_ns = live->modified_ns;
+    for (const struct file_part *part = parts->items; part < live; part++)
+        has_rotations |= part->role == PART_ROTATED;
+    for (struct file_part *part = parts->items; part < live; part++) {
+        const int bytes = (int)(basename(part->path) - part->path);
+        char namesake[PATH_MAX];
+
+        (void)snprintf(namesake, sizeof namesake, "%.*s%s", bytes, part->path, basename(log->path));
+        if (part->role != PART_STRANGER || part->number != 0 || !part->has_rotated_name ||
+            part->modified_ns < since_ns || file_part_made_ns(part) <= since_ns ||
+            (!is_beside(part->path, log->path) && access(namesake, F_OK) == 0))
+            continue;
+        has_copy = true;
+        const bool has_lines =
+            part->size > 0 &&
+            (!file_part_open(part) || file_mark_start(&part->reader, &(struct file_mark){}, true) == FILE_IS_TEXT);
+        /* Without a truncation after it, the copy is a backup. */
+        if (has_lines ? is_start_of(part, live) : live->size > 0 || part->modified_ns > live->modified_ns)
+            continue;
+        if (!has_rotations && name_extends(namesake, part->path) && (size_t)bytes < sizeof place->directory) {
+            (void)snprintf(place->directory, sizeof place->directory, "%.*s", bytes, part->path);
+            place->shape = name_shape(part->path);
+            parts->error = ESTALE;
+            return;
+        }
+        /* A file that was written after the truncation is no copy, unless a compressor has dropped its time. */
+        if (has_lines && (live->size == 0 || (part->modified_ns <= live->modified_ns && !is_backup(parts, part))))
+            parts->suspect = part->path;
+    }
+    if (live->size > 0 || has_copy)
+        return;
+    struct file_part now;
+    if (live->changed_ns + WRITE_MS * 1'000'000 > realtime_ns())
+        sleep_ms(WRITE_MS);
+    if (file_part_stat(&now, AT_FDCWD, log->path) == 0 && now.id == live->id && now.size > 0)
+        parts->error = ESTALE;
+    parts->lost = &place->marks[live->number - 1];
+}
+
 /* ---- the whole ---- */
 
 void file_parts_free(struct file_parts *parts)
@@ -441,13 +526,18 @@ static bool look_once(struct look *look, bool is_wide)
     file_parts_free(look->parts);
     look->is_wide = is_wide;
     find_parts(look);
-    return look->parts->error == 0 && match_marks(look) && look->parts->error == 0;
+    const bool needs_more = look->parts->error == 0 && match_marks(look);
+    struct file_part *empty = look->parts->error == 0 ? find_changed_empty(look->parts) : nullptr;
+
+    if (empty != nullptr && is_wide)
+        find_copy_of_empty(look->log, look->parts, empty);
+    return (needs_more || empty != nullptr) && look->parts->error == 0;
 }
 
 /* A mark that is found under a rotated name shows what the log's other rotations are called. Sums up the result. */
 static uint64_t learn_shape(struct file_place *place, const struct file_parts *parts)
 {
-    uint64_t sum = 1;
+    uint64_t sum = parts->lost != nullptr || parts->suspect != nullptr ? 2 : 1;
 
     for (const struct file_part *part = parts->items; part < parts->items + parts->count; part++) {
         if (part->role == PART_STRANGER && part->number == 0)
@@ -472,6 +562,7 @@ void file_log_look(struct file_log *log, struct file_parts *parts)
         const uint64_t before = log->look_sum;
         log->look_sum = learn_shape(&log->place, parts);
         sort_parts(parts);
+        file_order_by_names(log, parts);
         if (parts->error != 0 || log->look_sum == before)
             return;
     }

@@ -8,6 +8,7 @@
 #ifndef WALRUS_TOOLS_FILE_LOG_H
 #define WALRUS_TOOLS_FILE_LOG_H
 
+#include "tools/copy/copy_names.h"
 #include "tools/copy/file_reader.h"
 
 constexpr unsigned FILE_HELD_MAX = 4;
@@ -24,8 +25,8 @@ struct file_log {
     uint64_t told_sum;    /* of the parts that could not be read at the last visit */
     uint64_t looked_scan; /* the last scan before that visit */
     uint64_t waits_ms;    /* since when a half line holds up the next part, or 0 */
-    bool has_seen_place;  /* this process has looked for one in the target */
-    bool was_open;        /* that place had a file which could still grow */
+    uint64_t first_count; /* file_log_count() of the first place that this process has seen */
+    bool has_seen_place;  /* it has looked for one in the target */
     bool has_half_line;   /* at the end of a part that the writer has left */
 
     /* From the scans. */
@@ -61,7 +62,9 @@ struct file_part {
     enum part_role role;
     bool has_rotated_name;
     bool is_twin;    /* another part has all its lines: it is a copy or an archive whose original is still there */
+    bool is_adrift;  /* no line of it is copied, and its mark says nothing of its order */
     unsigned number; /* 1 and up for a part with a mark, in the order of the place */
+    int64_t rank;    /* for file_order.c */
     struct file_mark mark;
     int fd; /* -1 until it is needed */
     struct file_reader reader;
@@ -72,9 +75,38 @@ struct file_parts {
     struct file_part *items; /* in the order in which their lines were written */
     size_t count, capacity;
     const struct file_mark *lost; /* a mark of the place whose file is gone, although it may have had more lines */
+    const char *suspect;          /* a file that may have lines of the log, but is not known to be a part */
+    const char *unordered[2];     /* two unread parts of which nothing tells the order */
     bool has_lost_all;            /* no file of any mark is left */
     int error;                    /* an errno; ESTALE if a file has changed under the look */
 };
+
+static inline bool file_part_is_packed(const struct file_part *part)
+{
+    return part->path[name_unpacked_bytes(part->path)] != '\0';
+}
+
+/* Its birth, or a later time where that is unknown. */
+static inline uint64_t file_part_made_ns(const struct file_part *part)
+{
+    return part->born_ns != 0 ? part->born_ns : part->changed_ns;
+}
+
+/* For a part of which no line is copied: whether it has to be. */
+static inline bool file_part_is_unread(const struct file_part *part, uint64_t floor_ns)
+{
+    return part->role == PART_ROTATED && !part->is_twin && part->modified_ns > floor_ns && part->size > 0;
+}
+
+constexpr uint64_t FILE_COUNT_IDLE = UINT64_C(1) << 32;
+
+/* What the log adds to the record's count of those that can grow. The idle ones are counted in the upper half. */
+static inline uint64_t file_log_count(const struct file_log *log)
+{
+    if (!file_place_is_open(&log->place) || name_is_temporary(log->path))
+        return 0;
+    return log->place.is_idle ? FILE_COUNT_IDLE : 1;
+}
 
 /* Reads what is known of a regular file: the one at `path`, or with "" the open one. Returns 0 or an errno. */
 int file_part_stat(struct file_part *part, int fd, const char *path);

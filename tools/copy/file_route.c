@@ -17,7 +17,7 @@
 
 constexpr uint64_t HALF_LINE_MS = 1000; /* for which a rotated file must rest before its last half line is sent */
 constexpr uint64_t LINGER_MS = 10'000;  /* for which a finished file must rest before we stop expecting more of it */
-constexpr uint64_t IDLE_NS = 86'400'000'000'000; /* after which a log is no longer missed if it goes away */
+constexpr uint64_t IDLE_NS = 86'400'000'000'000; /* after which a log may go away without failing a run */
 
 struct visit {
     struct route *route;
@@ -129,7 +129,7 @@ static void collect_marks(struct visit *visit, const struct file_part *active)
             bytes < sizeof place->directory)
             (void)snprintf(place->directory, sizeof place->directory, "%.*s", (int)bytes, path);
     }
-    place->is_idle = modified_ns + IDLE_NS < realtime_ns() || name_is_temporary(own);
+    place->is_idle = modified_ns + IDLE_NS < realtime_ns();
     if (place->count != before.count || place->active != before.active || place->floor_ns != before.floor_ns ||
         place->is_idle != before.is_idle)
         visit->route->is_open = false;
@@ -244,7 +244,7 @@ static enum walrus_code copy_part(struct visit *visit, struct file_part *part, s
     struct route *route = visit->route;
     struct file_log *log = visit->log;
     const bool is_live = part->role == PART_LIVE;
-    const bool is_over = !is_live && (is_left(visit, part) || part->path[name_unpacked_bytes(part->path)] != '\0');
+    const bool is_over = !is_live && (is_left(visit, part) || file_part_is_packed(part));
     const bool takes_rest = is_over && has_rested(part, HALF_LINE_MS);
     enum file_start start = part->mark.first_bytes > 0 ? FILE_IS_TEXT : FILE_HAS_NO_LINE;
 
@@ -253,7 +253,7 @@ static enum walrus_code copy_part(struct visit *visit, struct file_part *part, s
     if (part->size > 0 && file_part_open(part) && start != FILE_IS_TEXT)
         start = file_mark_start(&part->reader, &part->mark, takes_rest);
     if (start != FILE_IS_TEXT)
-        part->mark = (struct file_mark){part->id};
+        part->mark = (struct file_mark){part->id, .empty_ns = part->modified_ns};
     if (start == FILE_IS_BINARY || (part->reader.error != 0 && part->reader.error != EBADMSG)) {
         const int number = start == FILE_IS_BINARY ? ENOEXEC : part->reader.error;
 
@@ -298,7 +298,7 @@ static bool has_news(const struct visit *visit, const struct file_part *part)
         return true;
     if (part->number != 0)
         return part->mark.done_bytes != part->size || part->size == 0;
-    return part->role == PART_ROTATED && !part->is_twin && part->modified_ns > visit->floor_ns && part->size > 0;
+    return file_part_is_unread(part, visit->floor_ns);
 }
 
 /* A file that has grown after its mark was dropped would be sent again from its start. Reports it instead. */
@@ -333,6 +333,9 @@ static void tell_lost(struct visit *visit)
                  "%s: missed any lines after byte %" PRIu64 " of the file that was '%s'; it was removed or "
                  "truncated, and no rotated file has its lines",
                  visit->route->name, parts->lost->offset, visit->log->path);
+    else if (parts->suspect != nullptr)
+        cli_note(copier->cli, "%s: missed any lines in '%s', which may be a rotation of '%s' or a log of its own",
+                 visit->route->name, parts->suspect, visit->log->path);
     else if (parts->has_lost_all && has_rotations)
         cli_note(copier->cli,
                  "%s: missed any rotated files before '%s', from their first line; all that the copy knew are gone",
@@ -351,12 +354,11 @@ static void hold_parts(struct visit *visit)
         const bool is_over =
             part->mark.done_bytes == part->size && realtime_ns() > part->changed_ns + LINGER_MS * 1'000'000;
 
-        if (part->role == PART_LIVE ||
-            (part->number != 0 && !is_over && part->path[name_unpacked_bytes(part->path)] == '\0'))
+        if (part->role == PART_LIVE || (part->number != 0 && !is_over && !file_part_is_packed(part)))
             file_scan_hold(visit->route, part);
         /* A copy whose original has stayed is a backup. It must not look new once that is rotated. */
         if (part->is_twin && has_rested(part, LINGER_MS) && part->modified_ns > log->place.floor_ns &&
-            part->path[name_unpacked_bytes(part->path)] == '\0' && !visit->route->is_due) {
+            !file_part_is_packed(part) && !visit->route->is_due) {
             log->place.floor_ns = part->modified_ns;
             visit->route->is_open = false;
         }
@@ -369,9 +371,21 @@ static enum walrus_code copy_parts(struct visit *visit, struct walrus_error *err
     struct file_log *log = visit->log;
     enum walrus_code code = WALRUS_OK;
 
+    /* renamecopy can begin or end during the look. */
+    bool waits = file_scan_awaits_rename(log);
     file_log_look(log, &visit->parts);
+    waits = waits || file_scan_awaits_rename(log);
     if (visit->parts.error != 0)
         return fail_file(error, visit->parts.error, log->path);
+    if (visit->parts.unordered[0] != nullptr && !waits) {
+        /* Nothing is stored, so the record must not count a new log. */
+        if (log->first_count == 0)
+            log->place.count = 0;
+        return service_fail(error, WALRUS_E_DAMAGED, EINVAL,
+                            "cannot tell whether '%s' is older than '%s'; give the archives the times of their last "
+                            "lines with `touch -d`",
+                            visit->parts.unordered[0], visit->parts.unordered[1]);
+    }
     visit->floor_ns = log->place.floor_ns;
     visit->was_full = log->place.count == FILE_MARKS_MAX;
     tell_lost(visit);
@@ -380,6 +394,13 @@ static enum walrus_code copy_parts(struct visit *visit, struct walrus_error *err
     for (size_t i = 0; code == WALRUS_OK && i < visit->parts.count && !route->is_due; i++) {
         struct file_part *part = &visit->parts.items[i];
 
+        if (waits && (part->number == 0 || part->is_adrift || part->role == PART_LIVE)) {
+            if (!route->copier->follows)
+                cli_note(route->copier->cli, "%s: waits for the next run, because '%s.tmp' may be a rotation of it",
+                         route->name, log->path);
+            route->is_due = route->copier->follows;
+            break;
+        }
         if (has_news(visit, part) && !is_forgotten(visit, part))
             code = copy_part(visit, part, error);
         if (code == WALRUS_OK && part->role == PART_LIVE && part->size > 0) {
@@ -413,7 +434,7 @@ static enum walrus_code open_target(struct route *route, struct walrus_error *er
 
     if (!log->has_seen_place && (code == WALRUS_OK || code == WALRUS_E_NOT_FOUND)) {
         log->has_seen_place = true;
-        log->was_open = file_place_is_open(&log->place);
+        log->first_count = file_log_count(log);
     }
     if (code == WALRUS_E_NOT_FOUND) {
         char path[PATH_MAX + sizeof log->packed_ending];

@@ -115,7 +115,7 @@ static void begin_log(struct scan *scan, struct route *route)
         return;
     part.path = log->path;
     part.role = PART_LIVE;
-    log->first_end = (struct file_mark){part.id};
+    log->first_end = (struct file_mark){part.id, .empty_ns = part.modified_ns};
     if (file_part_open(&part) && file_mark_start(&part.reader, &part.mark, false) == FILE_IS_TEXT) {
         if (scan->copier->from_end)
             file_mark_end(&part.reader, &part.mark, false);
@@ -237,15 +237,52 @@ static void add_file(struct scan *scan, const char *path)
     buffer_free(&logs);
 }
 
-/* A NAME.tmp that is older than NAME may be a rotation that the copy has not seen, and become NAME.1 in a moment. */
-static bool may_be_renamed(const struct file_log *owner, const char *path)
+/* Whether the log's NAME.tmp may be a rotation that the copy has not seen, and become NAME.1 in a moment. */
+static bool may_be_renamed(const struct file_log *log)
 {
+    char path[PATH_BYTES];
     struct file_part part;
     struct file_part live;
 
-    return owner->place.floor_ns != 0 && file_part_stat(&part, AT_FDCWD, path) == 0 &&
-           part.born_ns > owner->place.floor_ns && part.changed_ns + RENAMED_NS > realtime_ns() &&
-           (file_part_stat(&live, AT_FDCWD, owner->path) != 0 || part.born_ns < live.born_ns);
+    (void)snprintf(path, sizeof path, "%s.tmp", log->path);
+    if (file_part_stat(&part, AT_FDCWD, path) != 0 || part.changed_ns + RENAMED_NS < realtime_ns() ||
+        file_log_has(log, path))
+        return false;
+    if (file_part_stat(&live, AT_FDCWD, log->path) == 0)
+        return part.born_ns < live.born_ns && live.born_ns + RENAMED_NS > realtime_ns();
+    /* Without a place, only a rotation or a rename shows that there was such a log. */
+    return log->place.floor_ns != 0 ? part.born_ns > log->place.floor_ns
+                                    : log->has_named_parts || part.changed_ns != part.modified_ns;
+}
+
+bool file_scan_awaits_rename(const struct file_log *log)
+{
+    return may_be_renamed(log) && access(log->path, F_OK) == 0;
+}
+
+/* Sets is_rotation if the route's file is a part of the owner's log. True if the owner must look at it first. */
+static bool ask_owner(struct route *route, struct route *owner)
+{
+    const struct file_log *log = owner->file;
+    const char *path = route->file->path;
+    const size_t bytes = strlen(log->path);
+    const bool has_place = log->place.floor_ns != 0 || owner->told != 0;
+
+    if (!route->has_place && log->looked_scan < route->file->changed_scan && owner->told == 0) {
+        owner->is_due = route->is_due = route->is_behind = true;
+        return true;
+    }
+    route->is_rotation |= has_place && file_log_has(log, path);
+    if (!route->is_rotation &&
+        (file_log_has(log, path) || (strncmp(path, log->path, bytes) == 0 && strcmp(path + bytes, ".tmp") == 0)) &&
+        may_be_renamed(log)) {
+        if (!route->copier->follows)
+            cli_note(route->copier->cli, "%s: waits for the next run, because it may be a rotation of '%s'",
+                     route->name, log->path);
+        route->is_rotation = true;
+        route->is_due = route->copier->follows;
+    }
+    return false;
 }
 
 bool file_scan_yields(struct route *route)
@@ -262,23 +299,15 @@ bool file_scan_yields(struct route *route)
 
             if (base_of(path, root_bytes, cut, way, base))
                 HASH_FIND_STR(route->copier->routes, base + root_bytes, owner);
-            if (owner == nullptr || strcmp(owner->file->path, base) != 0)
-                continue;
-            if (!route->has_place && owner->file->looked_scan < log->changed_scan && owner->told == 0) {
-                owner->is_due = route->is_due = route->is_behind = true;
+            if (owner != nullptr && strcmp(owner->file->path, base) == 0 && ask_owner(route, owner))
                 return true;
-            }
-            route->is_rotation |=
-                (owner->file->place.floor_ns != 0 || owner->told != 0) && file_log_has(owner->file, path);
-            if (!route->is_rotation && way == 0 && strcmp(path + cut, ".tmp") == 0 &&
-                may_be_renamed(owner->file, path)) {
-                if (!route->copier->follows)
-                    cli_note(route->copier->cli, "%s: waits for the next run, because it may be a rotation of '%s'",
-                             route->name, base);
-                route->is_rotation = true;
-                route->is_due = route->copier->follows;
-            }
         }
+    }
+    /* An olddir can lie anywhere among the arguments. */
+    for (struct route *owner = name_next_number(path, 0) != 0 ? route->copier->routes : nullptr;
+         owner != nullptr && !route->is_rotation; owner = owner->hh.next) {
+        if (owner->file->old_path != nullptr && name_extends(owner->file->old_path, path) && ask_owner(route, owner))
+            return true;
     }
     /* The next file of this name must not get the lines of one that has belonged to another log. */
     if (name_is_temporary(path) && log->place.floor_ns == 0 && (route->is_rotation || access(path, F_OK) != 0)) {

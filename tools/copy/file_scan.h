@@ -14,6 +14,9 @@ void file_scan_read_events(struct copier *copier, struct log_changes *changes);
 /* True if the route's file is a rotated part of another log, or if that is not known yet. The latter sets is_due. */
 bool file_scan_yields(struct route *route);
 
+/* True while the log's NAME.tmp may be a rotation whose lines come before those of the live file. */
+bool file_scan_awaits_rename(const struct file_log *log);
+
 /* With --follow, takes over the part's descriptor, and lets a write to it wake the route. */
 void file_scan_hold(struct route *route, struct file_part *part);
 void file_scan_release(struct file_log *log);

@@ -17,7 +17,12 @@ struct rules {
     char common[PATH_MAX];  /* the olddir outside all rules, or "" */
     char olddir[PATH_MAX];
     bool is_in_rule;
+    unsigned depth; /* of includes */
 };
+
+constexpr unsigned DEPTH_MAX = 3;
+
+static void read_files(struct rules *rules, const char *pattern);
 
 /* Cuts the next word off the line, without its quotes. Null at the end. */
 static char *take_word(char **line)
@@ -46,7 +51,7 @@ static void end_rule(struct rules *rules)
 }
 
 /* The lines of a script name no olddir, but can have braces. Returns whether the next line is one of them. */
-static bool take_line(struct rules *rules, char *line, bool is_script)
+static bool take_line(struct rules *rules, char *line, bool is_script) // NOLINT(misc-no-recursion)
 {
     char *word = take_word(&line);
 
@@ -56,6 +61,12 @@ static bool take_line(struct rules *rules, char *line, bool is_script)
         const char *value = take_word(&line);
 
         (void)snprintf(rules->is_in_rule ? rules->olddir : rules->common, PATH_MAX, "%s", value ? value : "");
+    } else if (strcmp(word, "include") == 0 && rules->depth < DEPTH_MAX) {
+        const char *value = take_word(&line);
+        char pattern[PATH_MAX];
+
+        if (value != nullptr && value[0] == '/' && snprintf(pattern, sizeof pattern, "%s{,/*}", value) < PATH_MAX)
+            read_files(rules, pattern);
     } else if (word[0] == '}') {
         end_rule(rules);
     } else if (word[0] == '/' || word[0] == '{') {
@@ -73,26 +84,34 @@ static bool take_line(struct rules *rules, char *line, bool is_script)
             strcmp(word, "lastaction") == 0 || strcmp(word, "preremove") == 0);
 }
 
-static struct buffer read_pairs(void)
+static void read_files(struct rules *rules, const char *pattern) // NOLINT(misc-no-recursion)
 {
-    struct rules rules = {};
     glob_t files = {};
     char *line = nullptr;
     size_t capacity = 0;
 
-    (void)glob("/etc/{logrotate.conf,logrotate.d/*}", GLOB_BRACE, nullptr, &files);
+    rules->depth++;
+    (void)glob(pattern, GLOB_BRACE, nullptr, &files);
     for (size_t i = 0; i < files.gl_pathc; i++) {
         FILE *file = fopen(files.gl_pathv[i], "re");
 
         if (file == nullptr)
             continue;
         for (bool is_script = false; getline(&line, &capacity, file) > 0;)
-            is_script = take_line(&rules, line, is_script);
-        end_rule(&rules);
+            is_script = take_line(rules, line, is_script);
+        end_rule(rules);
         (void)fclose(file);
     }
     free(line);
     globfree(&files);
+    rules->depth--;
+}
+
+static struct buffer read_pairs(void)
+{
+    struct rules rules = {};
+
+    read_files(&rules, "/etc/{logrotate.conf,logrotate.d/*}");
     buffer_free(&rules.patterns);
     return rules.pairs;
 }

@@ -11,6 +11,7 @@ tool_sources += files(
   'copy_scan.c',
   'copy_target.c',
   'file_log.c',
+  'file_order.c',
   'file_reader.c',
   'file_route.c',
   'file_scan.c',

@@ -3,25 +3,9 @@
 # shellcheck source=tests/fs/lib.sh
 # shellcheck disable=SC2317 # rotations and conditions are called by name
 . "$(dirname "$0")/../../fs/lib.sh"
-: "${WALRUS:?}"
-setup
-cd "$WORK" || exit 99
-umask 022
-chmod 755 .
-unset WALRUS_DATA_DIR
+# shellcheck source=tests/tools/copy/files_lib.sh
+. "$(dirname "$0")/files_lib.sh"
 
-hub() { "$WALRUS" -D hub "$@"; }
-# ends CODE ARGUMENT...: runs the copy into the directory $into.
-ends() {
-    "$WALRUS" copy --files --to hub --into "$into" "${@:2}" >out 2>said
-    local code=$?
-    expect "copy ${*:2} into $into: $(<said)" "$1" $code
-}
-copy() { ends 0 "$@"; }
-said() { grep -q "$1" said || fail "it did not say '$1': $(<said)"; }
-has() { expect "$into/$1 on the hub" "$2" "$(hub cat "$into/$1" | xargs)"; }
-lists() { expect "the topics of $into" "$1" "$(hub topic ls "$into" | sed "s|^$into/||" | xargs)"; }
-begin() { into=$1; mkdir -p "$1"; }
 mode_of() { hub topic info --json "$into/$1" | jq -r .mode; }
 # add FILE LINE...: the file gets a later time than all before it, also where the clock ticks slowly.
 clock=$(date +%s)
@@ -247,13 +231,16 @@ ends 65 vanished
 said "missed any new lines of 1 of the last run's logs"
 copy vanished
 
-# ---- unless the last run found it idle for a day; an idle log that is written again hides no other
+# ---- that is no failure if the last run found it idle for a day; an idle log that is written again hides no other
 begin pruned
 for day in 01 02 03 31; do add pruned/e-202701$day.log $day; done
 touch -d '30 days ago' pruned/e-2027010?.log
 copy pruned
 rm pruned/e-20270101.log
 copy pruned
+said "1 of the last run's idle logs"
+copy pruned
+expect "what the next run says of it" "" "$(grep idle said)"
 add pruned/e-20270102.log more
 rm pruned/e-20270131.log
 ends 65 pruned

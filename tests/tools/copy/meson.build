@@ -1,7 +1,8 @@
 if get_option('mount')
-  foreach name, suite : {'once': 'programs', 'names': 'programs', 'files': 'programs'} + (with_network ? {'follow': 'programs', 'waiting': ['programs', 'extra'], 'states': ['programs', 'extra']} : {}) \
+  foreach name, suite : {'once': 'programs', 'names': 'programs', 'files': 'programs', 'files_unseen': ['programs', 'extra']} \
+      + (with_network ? {'follow': 'programs', 'waiting': ['programs', 'extra'], 'states': ['programs', 'extra']} : {}) \
       + (have_cluster ? {'cluster': ['programs', 'extra']} : {})
-    test('tools copy ' + name, bash, args: files(name + '.sh'), env: manual_environment, depends: mounting_programs,
+    test('tools copy ' + name.replace('_', ' '), bash, args: files(name + '.sh'), env: manual_environment, depends: mounting_programs,
       suite: suite, timeout: 300)
   endforeach
   if with_network

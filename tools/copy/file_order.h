@@ -1,0 +1,10 @@
+/* file_order.h - the order of the rotated files that a copy has not read yet. docs/internals/copy.md has the rules. */
+#ifndef WALRUS_TOOLS_FILE_ORDER_H
+#define WALRUS_TOOLS_FILE_ORDER_H
+
+#include "tools/copy/file_log.h"
+
+/* The parts are in the order of their times. Changes that where their names know better, or sets parts->unordered. */
+void file_order_by_names(const struct file_log *log, struct file_parts *parts);
+
+#endif
