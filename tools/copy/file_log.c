@@ -228,6 +228,10 @@ static int compare_parts(const void *a, const void *b)
     order = order != 0 ? order
                        : compare_numbers(left->is_adrift ? UINT_MAX : left->number - 1,
                                          right->is_adrift ? UINT_MAX : right->number - 1);
+    /* renamecopy's NAME.tmp is the newest rotation. */
+    order = order != 0 ? order
+                       : compare_numbers(left->is_adrift && left->role == PART_STRANGER,
+                                         right->is_adrift && right->role == PART_STRANGER);
     order = order != 0 ? order : compare_numbers(left->modified_ns, right->modified_ns);
     return order != 0 ? order : strverscmp(left->path, right->path) * (strspn(number, "0123456789") < 4 ? -1 : 1);
 }
@@ -388,9 +392,11 @@ static void match_mark(const struct look *look, enum match match, unsigned index
             continue;
         if (match == MATCH_OVERTAKEN && file_mark_start(&part->reader, &mark, true) == FILE_IS_TEXT)
             file_mark_end(&part->reader, &mark, true);
-        /* An archive gets an empty file's mark by its time. A first run marks the live file before older ones. */
-        part->is_adrift = part->role == PART_ROTATED && mark.done_bytes == 0 && mark.offset == mark.start &&
-                          (mark.first_bytes == 0 ? file_part_is_packed(part) : index > 0 || place->floor_ns == 1);
+        /* An archive gets an empty file's mark by its time. The live file can be marked before older ones. */
+        part->is_adrift =
+            (part->role == PART_ROTATED || (part->role == PART_STRANGER && name_is_temporary(part->path))) &&
+            mark.done_bytes == 0 && mark.offset == mark.start && part->size > 0 &&
+            ((mark.first_bytes == 0 && file_part_is_packed(part)) || index > 0 || place->floor_ns == 1);
         mark.id = part->id;
         part->mark = mark;
         part->number = index + 1;
@@ -407,8 +413,11 @@ static bool match_marks(struct look *look)
     unsigned in_sight = 0;
 
     for (enum match match = 0; match < MATCH_COUNT; match++) {
-        for (unsigned i = 0; i < place->count; i++)
-            match_mark(look, match, i);
+        /* A mark without a line fits any file, so those choose last. */
+        for (unsigned i = 0; i < 2 * place->count; i++) {
+            if ((place->marks[i % place->count].first_bytes > 0) == (i < place->count))
+                match_mark(look, match, i % place->count);
+        }
         for (struct file_part *part = parts->items; match == MATCH_RENAMED && part < parts->items + parts->count;
              part++)
             part->is_twin = part->has_rotated_name && is_free(part) && is_twin(parts, part, place->floor_ns);

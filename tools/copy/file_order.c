@@ -130,7 +130,7 @@ void file_order_by_names(const struct file_log *log, struct file_parts *parts)
         } else if (part->number != 0 && !part->is_adrift) {
             series.known = part->role != PART_HELD ? part : nullptr;
             first = part + 1;
-        } else if (part->is_adrift || file_part_is_unread(part, log->place.floor_ns)) {
+        } else if ((part->is_adrift && part->role == PART_ROTATED) || file_part_is_unread(part, log->place.floor_ns)) {
             const struct file_part other = first[count];
 
             first[count++] = *part;

@@ -395,6 +395,13 @@ static enum walrus_code copy_parts(struct visit *visit, struct walrus_error *err
         struct file_part *part = &visit->parts.items[i];
 
         if (waits && (part->number == 0 || part->is_adrift || part->role == PART_LIVE)) {
+            struct file_part *live = &visit->parts.items[visit->parts.count - 1];
+
+            /* Without a mark, nothing would miss it. */
+            if (live->role == PART_LIVE && live->number == 0) {
+                live->mark = (struct file_mark){live->id, .empty_ns = live->modified_ns};
+                live->number = 1;
+            }
             if (!route->copier->follows)
                 cli_note(route->copier->cli, "%s: waits for the next run, because '%s.tmp' may be a rotation of it",
                          route->name, log->path);

@@ -95,6 +95,20 @@ for _ in 1 2 3; do
 done
 lists app.log
 
+# The mark of an empty file does not take the archive of the next one.
+begin taken
+rule create compress delaycompress
+: >taken/app.log
+tick
+copy taken/app.log
+rotate
+put app.log 1
+copy taken/app.log
+rotate
+rotate
+quiet taken/app.log
+has app.log 1
+
 begin backed
 mkdir backed/backup
 : >backed/app.log
@@ -153,6 +167,29 @@ mv overtaken/app.log.{tmp,2}
 mv overtaken/app.log{,.1}
 put app.log 4
 copy overtaken
+has app.log "1 2 3 4"
+# A log that waits is still missed if it goes away.
+begin waiting
+put app.log 1
+copy waiting
+mv waiting/app.log{,.1}
+put app.log.tmp 2
+put app.log 3
+copy waiting
+rm waiting/*
+ends 65 waiting
+# The file that has waited is in the next rotation.
+begin again
+put app.log 1
+copy again
+mv again/app.log{,.3}
+put app.log.tmp 2
+put app.log 3
+copy again
+cp again/app.log.{tmp,2}
+mv again/app.log{,.tmp}
+put app.log 4
+copy again
 has app.log "1 2 3 4"
 begin scratch
 put alone.tmp 1
