@@ -128,6 +128,7 @@ struct copier {
     bool has_found;      /* some file */
     bool has_missing;    /* an argument that does not exist */
     bool has_lost;       /* lines, of which the number is unknown */
+    bool has_olddir;     /* for some log, by logrotate's rules */
     bool has_told_of_record;
     bool has_counted_logs; /* see copy_record_count_logs() */
     uint64_t open_logs;    /* as the record has them */

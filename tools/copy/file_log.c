@@ -97,11 +97,17 @@ int file_list(const char *directory, struct buffer *names)
 
 /* ---- finding the parts ---- */
 
+enum reach : uint8_t {
+    REACH_OWN,     /* the log's known rotations */
+    REACH_SIMILAR, /* also strangers whose names begin like the log's, here and in the directories below */
+    REACH_ALL,
+};
+
 struct look {
     struct file_log *log;
     struct file_parts *parts;
     char real[PATH_MAX]; /* where a link at the log's path points, or "" */
-    bool is_wide;        /* it includes strangers */
+    enum reach reach;
 };
 
 static struct file_part *find_id(const struct file_parts *parts, uint64_t id)
@@ -183,6 +189,7 @@ static void add_directory(struct look *look, const char *directory, size_t direc
     const struct file_log *log = look->log;
     const bool is_link = look->real[0] != '\0';
     const char *own = basename(log->path);
+    const size_t stem_bytes = strcspn(own, ".");
     struct buffer names = {};
     char path[PATH_MAX + NAME_MAX + 2];
 
@@ -194,7 +201,8 @@ static void add_directory(struct look *look, const char *directory, size_t direc
         const char *name = names.chars + at + 1;
         const size_t bytes = strlen(name);
 
-        if (!look->is_wide && !is_link && strncmp(name, own, strcspn(own, ".")) != 0)
+        if (look->reach != REACH_ALL && !is_link && (!below || names.chars[at] != DT_DIR) &&
+            strncmp(name, own, stem_bytes) != 0)
             continue;
         memcpy(path + directory_bytes, name, bytes + 1);
         if (is_temporary(log, path) && names.chars[at] != DT_DIR) {
@@ -203,8 +211,11 @@ static void add_directory(struct look *look, const char *directory, size_t direc
                 add_part(look->parts, AT_FDCWD, path, PART_STRANGER, false);
         } else if (file_log_has(log, path) || (is_link && name_extends(look->real, path))) {
             add_part(look->parts, AT_FDCWD, path, PART_ROTATED, true);
-        } else if (look->is_wide && names.chars[at] != DT_DIR) {
-            add_part(look->parts, AT_FDCWD, path, PART_STRANGER, may_be_rotation(look, name));
+        } else if (look->reach != REACH_OWN && names.chars[at] != DT_DIR) {
+            const bool has_rotated_name = may_be_rotation(look, name);
+
+            if (has_rotated_name || look->reach == REACH_ALL)
+                add_part(look->parts, AT_FDCWD, path, PART_STRANGER, has_rotated_name);
         } else if (below && name[0] != '.') {
             add_directory(look, strcat(path, "/"), directory_bytes + bytes + 1, false); // NOLINT(*.strcpy)
         }
@@ -252,7 +263,7 @@ static void find_parts(struct look *look)
     add_part(look->parts, AT_FDCWD, log->path, PART_LIVE, false);
     if (lstat(log->path, &status) != 0 || !S_ISLNK(status.st_mode) || realpath(log->path, real) == nullptr)
         real[0] = '\0';
-    add_directory(look, log->path, (size_t)(basename(log->path) - log->path), look->is_wide);
+    add_directory(look, log->path, (size_t)(basename(log->path) - log->path), look->reach != REACH_OWN);
     if (real[0] != '\0')
         add_directory(look, real, (size_t)(basename(real) - real), false);
     if (log->old_path != nullptr)
@@ -338,10 +349,10 @@ static bool may_match(const struct look *look, enum match match, struct file_par
                part->size == original->size && is_start_of(part, original);
     /*
      * The mark of a file without a line has only its id. Once that file is out of sight, the next archive has it, or an
-     * old one that has no line either.
+     * old one that has no line either. A finished archive without a line has no successor.
      */
     if (mark->first_bytes == 0 && part != original)
-        return match == (is_new ? MATCH_COPIED : MATCH_OLD) && part->has_rotated_name &&
+        return match == (is_new ? MATCH_COPIED : MATCH_OLD) && part->has_rotated_name && mark->done_bytes == 0 &&
                (original == nullptr || original->role == PART_HELD) &&
                (is_new || (file_part_open(part) &&
                            file_mark_start(&part->reader, &(struct file_mark){}, true) == FILE_HAS_NO_LINE));
@@ -498,7 +509,9 @@ static void find_copy_of_empty(struct file_log *log, struct file_parts *parts, s
         /* Without a truncation after it, the copy is a backup. */
         if (has_lines ? is_start_of(part, live) : live->size > 0 || part->modified_ns > live->modified_ns)
             continue;
-        if (!has_rotations && name_extends(namesake, part->path) && (size_t)bytes < sizeof place->directory) {
+        /* New lines explain the new time too, and the file may then be another log's. */
+        if (live->size == 0 && !has_rotations && name_extends(namesake, part->path) &&
+            (size_t)bytes < sizeof place->directory) {
             (void)snprintf(place->directory, sizeof place->directory, "%.*s", bytes, part->path);
             place->shape = name_shape(part->path);
             parts->error = ESTALE;
@@ -530,17 +543,20 @@ void file_parts_free(struct file_parts *parts)
     *parts = (struct file_parts){};
 }
 
-static bool look_once(struct look *look, bool is_wide)
+/* Returns how far a look must reach to explain what this one has found. */
+static enum reach look_once(struct look *look, enum reach reach)
 {
     file_parts_free(look->parts);
-    look->is_wide = is_wide;
+    look->reach = reach;
     find_parts(look);
     const bool needs_more = look->parts->error == 0 && match_marks(look);
     struct file_part *empty = look->parts->error == 0 ? find_changed_empty(look->parts) : nullptr;
 
-    if (empty != nullptr && is_wide)
+    if (empty != nullptr && reach != REACH_OWN)
         find_copy_of_empty(look->log, look->parts, empty);
-    return (needs_more || empty != nullptr) && look->parts->error == 0;
+    if (look->parts->error != 0)
+        return REACH_OWN;
+    return needs_more ? REACH_ALL : empty != nullptr ? REACH_SIMILAR : REACH_OWN;
 }
 
 /* A mark that is found under a rotated name shows what the log's other rotations are called. Sums up the result. */
@@ -564,8 +580,8 @@ void file_log_look(struct file_log *log, struct file_parts *parts)
     struct look look = {log, parts};
 
     for (unsigned i = 0; i < LOOKS_MAX; i++) {
-        if (look_once(&look, false))
-            (void)look_once(&look, true);
+        for (enum reach reach = REACH_OWN, needed; (needed = look_once(&look, reach)) > reach;)
+            reach = needed;
         if (parts->error == ESTALE)
             continue;
         const uint64_t before = log->look_sum;

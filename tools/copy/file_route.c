@@ -321,6 +321,18 @@ static bool is_forgotten(struct visit *visit, const struct file_part *part)
     return true;
 }
 
+/* Whether an argument matches this file too, which lies in or below the directory of the route's log. */
+static bool is_copied_apart(const struct route *route, const char *path)
+{
+    const size_t root_bytes = strlen(route->file->path) - strlen(route->name);
+    const size_t bytes = name_unpacked_bytes(path);
+    const struct route *other = nullptr;
+
+    if (bytes > root_bytes)
+        HASH_FIND(hh, route->copier->routes, path + root_bytes, bytes - root_bytes, other);
+    return other != nullptr && strncmp(other->file->path, path, bytes) == 0;
+}
+
 static void tell_lost(struct visit *visit)
 {
     const struct file_parts *parts = &visit->parts;
@@ -328,6 +340,11 @@ static void tell_lost(struct visit *visit)
     const bool has_rotations = parts->count > 0 && parts->items->role == PART_ROTATED &&
                                parts->items->modified_ns > visit->log->place.floor_ns;
 
+    if (parts->lost == nullptr && parts->suspect != nullptr && is_copied_apart(visit->route, parts->suspect)) {
+        cli_note(copier->cli, "%s: '%s' goes to another topic, although it may be a rotation of '%s'",
+                 visit->route->name, parts->suspect, visit->log->path);
+        return;
+    }
     if (parts->lost != nullptr)
         cli_note(copier->cli,
                  "%s: missed any lines after byte %" PRIu64 " of the file that was '%s'; it was removed or "

@@ -109,6 +109,7 @@ static void begin_log(struct scan *scan, struct route *route)
 
     route->origin = origin_of(log->path);
     log->old_path = logrotate_old_path(log->path);
+    scan->copier->has_olddir |= log->old_path != nullptr;
     log->argument = scan->argument;
     log->is_early = scan->copier->scan == 1;
     if (file_part_stat(&part, AT_FDCWD, log->path) != 0)
@@ -304,7 +305,8 @@ bool file_scan_yields(struct route *route)
         }
     }
     /* An olddir can lie anywhere among the arguments. */
-    for (struct route *owner = name_next_number(path, 0) != 0 ? route->copier->routes : nullptr;
+    for (struct route *owner = route->copier->has_olddir && name_next_number(path, 0) != 0 ? route->copier->routes
+                                                                                           : nullptr;
          owner != nullptr && !route->is_rotation; owner = owner->hh.next) {
         if (owner->file->old_path != nullptr && name_extends(owner->file->old_path, path) && ask_owner(route, owner))
             return true;

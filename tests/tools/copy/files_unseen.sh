@@ -15,7 +15,7 @@ rule() { printf '%s\n' "$PWD/$into/app.log {" "rotate 9" "$@" "}" >"$into.conf";
 rotate() { tick; logrotate -f -s "$into.state" "$into.conf" || fail "logrotate for $into"; tick; }
 quiet() { copy "$@"; expect "what it said of $into" "" "$(grep -E 'missed|waits|gone' said)"; }
 
-# ---- an empty log is filled and truncated: an olddir in its directory is found, also after further lines
+# ---- an empty log is filled and truncated: an olddir in its directory is found
 for argument in app.log ''; do
     for option in nocompress compress dateext; do
         begin "below-$option${#argument}"
@@ -24,9 +24,8 @@ for argument in app.log ''; do
         copy "$into/$argument"
         put app.log 1
         rotate
-        [ $option = nocompress ] || put app.log 2
         quiet "$into/$argument"
-        [ $option != nocompress ] || put app.log 2
+        put app.log 2
         quiet "$into/$argument"
         has app.log "1 2"
         lists app.log
@@ -85,6 +84,38 @@ cp calm/app.log.3.gz calm/backup
 put app.log 2
 quiet calm/app.log
 has app.log "1 2"
+
+# Its oldest archives are removed meanwhile.
+for option in create copytruncate; do
+    begin "expired-$option"
+    rule $option compress "rotate 2"
+    : >"$into/app.log"
+    for _ in 1 2 3 4 5; do
+        quiet "$into"
+        rotate
+    done
+done
+
+# Other logs begin at the same time. One of them is rotated, and has no new file yet.
+begin others
+mkdir others/site
+: >others/app.log
+copy others
+put app-1.log first
+put site/app.log.1 second
+put app.log 1
+quiet others
+said "goes to another topic"
+has app.log 1
+has app-1.log first
+has site/app.log.1 second
+
+begin crowd
+touch crowd/service-{1..2000}.log
+copy crowd
+for file in crowd/*; do echo 1 >>"$file"; done
+timeout 30 "$WALRUS" copy --files --to hub --into crowd crowd 2>said || fail "the first lines of many empty logs"
+has service-2000.log 1
 
 begin still
 rule copytruncate compress "olddir old" createolddir
