@@ -635,6 +635,7 @@ class Jobs(Slow):
         self.node.walrus("topic", "restore", "jobs", "--as", "old")
         self.node.walrus("topic", "create", "jobs", "--partitions", 2)
         self.node.walrus("produce", "old", input="more\n")
+        os.set_blocking(worker, False)  # it follows the name, and waits until that is a topic again
         with contextlib.suppress(OSError):
             os.read(worker, 100)
         hear_pushes(self.remote)
