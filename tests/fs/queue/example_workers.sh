@@ -62,7 +62,7 @@ stopped() {
     worker=$!
     eventually has "$name" "lag 0"
     kill "$worker"
-    eventually process_has_exited "$worker"
+    eventually has_no_thread "$worker"
 }
 
 has_node() {

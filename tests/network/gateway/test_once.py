@@ -96,7 +96,8 @@ def every_change(client):
 
 def results(kind, reply):
     """Without the topic's info and the cursor's state, which are those of the moment."""
-    size = {"APPEND": 24, "APPEND_TOPICS": 96, "TOPIC_CREATE": 8, "CURSOR_READ": 43}.get(kind)
+    size = {"APPEND": 24, "APPEND_TOPICS": 96, "TOPIC_CREATE": 8, "CURSOR_READ": 43, "CURSOR_TAKE": 253,
+            "TAKE_JOBS": 51}.get(kind)
     return reply.code, reply.body[:size if reply.code == "OK" else None]
 
 

@@ -43,7 +43,8 @@ screen_kill
 
 # ---- check: how much of the log is behind it; it waits here for who reads what it lists
 export WALRUS_DATA_DIR=$tmp/damaged
-seq 50000 | plain "$WALRUS" produce long && "$WALRUS" dump | awk '$1 == "entry" && ++n % 20 == 0' >"$tmp/places" || fail "no log to check"
+seq 400000 | plain "$WALRUS" produce long && "$WALRUS" dump | awk '$1 == "entry" && !seen[$3]++ && ++n % 2' >"$tmp/places" ||
+    fail "no log to check"
 "$python" - "$tmp/places" "$WALRUS_DATA_DIR" <<'DAMAGE'
 import sys
 for line in open(sys.argv[1]):

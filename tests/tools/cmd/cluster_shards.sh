@@ -101,7 +101,7 @@ kill_node "$second"
 port=$(python3 -c 'import socket; print(socket.create_server(("127.0.0.1", 0)).getsockname()[1])')
 exec {locked}<"c/data$second/.shard-$shard"
 flock "$locked"
-up -- --election-timeout=500ms -o "metrics=127.0.0.1:$port"
+up -- --election-timeout=500ms -o "metrics=127.0.0.1:$((port - second + 1))" # each node adds its index
 eventually "/healthz names the shard" health_is "copy of shard $shard is not running"
 eventually "its peer misses the copy" reports "$asked" "walrus_shard_copies{shard=\"$shard\"} 2"
 exec {locked}<&-
