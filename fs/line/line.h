@@ -55,7 +55,7 @@
  * No other close ends a line, because the kernel does not say which close is the last. But the last one cannot fail. So
  * each close by the writer of a HELD line returns the error that the last close would meet, as far as the host can
  * tell. The line is then *disowned*: it can still be continued, but the last close drops it, because its writer may
- * repeat it.
+ * repeat it. A later close by that writer decides anew, because its success promises that the line is stored.
  *
  * If a signal kills the writer of a HELD line, the line is dropped at once.
  *
@@ -115,7 +115,7 @@ struct line {
     bool has_closed;   /* the writer, since its last write */
     bool is_in_flight; /* the refusal is provisional */
     bool is_shared;    /* it was HELD, and a crash has failed the write of another process to it */
-    bool is_disowned;  /* of a HELD line: a close has failed since its last write */
+    bool is_disowned;  /* of a HELD line: its writer's latest close has failed, and no write followed */
     bool is_synced;    /* of a HELD line: an fsync has followed its start */
     struct line_writer writer;
     struct line_start start; /* empty unless HELD or REFUSED */

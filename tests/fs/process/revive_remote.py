@@ -181,12 +181,13 @@ class Remote(RemoteMount, revive.Revive):
         self.await_message("has revived")
         os.write(fd, b"goes on\n")
 
-    def test_a_close_after_the_crash_ends_the_line(self):
+    def test_only_the_last_close_after_the_crash_ends_the_line(self):
         self.start()
-        fd = self.open("t", APPEND)
-        os.write(fd, b"unfinished")
-        self.crash()
-        os.close(os.dup(fd))
+        with open(self.mnt / "t", "ab", buffering=0) as file:
+            file.write(b"unfinished")
+            self.crash()
+            os.close(os.dup(file.fileno()))
+            self.assertEqual((self.mnt / "t").read_text(), "")
         self.assertEqual((self.mnt / "t").read_text(), "unfinished\n")
 
     def test_callers_wait_for_a_node_and_signals_end_their_wait(self):
@@ -267,12 +268,13 @@ assert all(isinstance(call.exception(), TimeoutError) for call in calls)"""
         script = r"import os; os.write(1, b'kept'); os.write(2, b'\n'); os.read(0, 1)"
         with open(self.mnt / "t", "ab", buffering=0) as file, open(self.mnt / "u", "ab", buffering=0) as shared:
             file.write(b"failed")
+            holder = self.spawn("sleep", "600", stdout=file)  # makes the last close
             exiting = self.spawn(sys.executable, "-c", script, stdin=subprocess.PIPE, stdout=shared,
                                  stderr=subprocess.PIPE)
             exiting.stderr.readline()
             self.crash_without_server()
             exiting.stdin.close()
-            self.fails(errno.ETIMEDOUT, os.close, os.dup(file.fileno()))
+            self.fails(errno.ETIMEDOUT, file.close)
             exiting.wait(90)
             for _ in range(100):  # one of them gets the lock owner of that process, and each closes the files
                 self.spawn("sleep", "600")
@@ -280,9 +282,24 @@ assert all(isinstance(call.exception(), TimeoutError) for call in calls)"""
             self.await_message("has revived")
             with open(self.mnt / "t", "ab") as other:
                 other.write(b"later\n")
+        holder.terminate()
+        holder.wait(90)
+        self.await_message("t: dropped an unfinished last line of 6 bytes, whose close had failed")
         # Nobody hears of the failed close of a process that exits, so its line stays.
         wait_until(lambda: (self.mnt / "u").read_text() == "kept\n", "the last close appends the line")
         self.assertEqual((self.mnt / "t").read_text(), "later\n")
+
+    def test_the_writers_latest_close_decides_about_its_line(self):
+        self.start("remote_timeout=1s")
+        with open(self.mnt / "t", "ab", buffering=0) as once, open(self.mnt / "t", "ab", buffering=0) as twice:
+            once.write(b"failed")
+            twice.write(b"closed again")
+            self.crash_without_server()
+            self.fails(errno.ETIMEDOUT, once.close)
+            self.fails(errno.ETIMEDOUT, os.close, os.dup(twice.fileno()))
+            self.end_outage()
+            self.await_message("t: dropped an unfinished last line of 6 bytes, whose close had failed")
+        self.assertEqual((self.mnt / "t").read_text(), "closed again\n")
 
     def share_file(self, text="b'left'"):
         """Returns a file and a process that has written to it. That process runs one line of input and exits."""
@@ -311,18 +328,23 @@ assert all(isinstance(call.exception(), TimeoutError) for call in calls)"""
         self.end_outage()
         return shared
 
-    def test_a_line_that_is_left_while_the_new_daemon_waits_is_not_continued(self):
+    def test_a_line_that_is_left_while_the_new_daemon_waits_is_continued(self):
         shared = self.leave_line(self.crash_without_server)
         self.end_outage()
-        os.write(shared, b"next\n")
-        self.assertEqual((self.mnt / "t").read_text(), "left\nnext\n")
+        os.write(shared, b" over\n")
+        self.assertEqual((self.mnt / "t").read_text(), "left over\n")
 
-    def test_a_write_that_fails_while_the_new_daemon_waits_drops_only_its_own_line(self):
-        shared = self.leave_line(self.crash_without_server)
+    def test_a_write_that_fails_while_the_new_daemon_waits_drops_only_the_line_that_it_continues(self):
+        shared, writer = self.share_file(r"b'whole\nleft'")
+        other = self.open("t", APPEND)
+        os.write(other, b"oth")
+        self.crash_without_server()
+        writer.communicate(b"\n", 90)
         self.fails(errno.ETIMEDOUT, os.write, shared, b"refused ")
         self.end_outage()
         os.write(shared, b"line\nnext\n")
-        self.assertEqual((self.mnt / "t").read_text(), "left\nnext\n")
+        os.write(other, b"er\n")
+        self.assertEqual((self.mnt / "t").read_text(), "whole\nnext\nother\n")
 
     def test_an_earlier_writer_does_not_end_a_line_that_is_refused_while_the_new_daemon_waits(self):
         shared, writer = self.share_file(r"b'whole\n'")
@@ -355,33 +377,41 @@ assert all(isinstance(call.exception(), TimeoutError) for call in calls)"""
         os.write(shared, b"again\n")
         self.assertEqual((self.mnt / "t").read_text(), "again\n")
 
-    def test_the_next_writer_is_not_told_of_a_dead_writers_lost_line(self):
+    def test_the_next_writer_is_told_that_it_continues_a_dead_writers_lost_line(self):
         shared = self.leave_line(self.crash_without_server, text="b'x' * 300_000")
         self.end_outage()
-        os.write(shared, b"next\n")
+        self.fails(errno.EIO, os.write, shared, b"end\n")
+        os.write(shared, b"end\nnext\n")
         self.assertEqual((self.mnt / "t").read_text(), "next\n")
 
-    def test_a_close_that_fails_while_the_new_daemon_waits_ends_a_refused_line(self):
+    def test_a_close_that_fails_while_the_new_daemon_waits_does_not_end_a_refused_line(self):
         shared = self.refuse_after_a_left_line()
         self.crash_without_server()
         self.fails(errno.ETIMEDOUT, os.close, os.dup(shared))
         self.end_outage()
-        os.write(shared, b"next\n")
-        self.assertEqual((self.mnt / "t").read_text(), "left\nnext\n")
+        os.write(shared, b"line\nnext\n")
+        self.assertEqual((self.mnt / "t").read_text(), "next\n")
 
     def test_a_refused_line_stays_refused_in_a_new_daemon(self):
         shared = self.refuse_after_a_left_line()
         self.restart()
         self.crash()
         os.write(shared, b"line\nnext\n")
-        self.assertEqual((self.mnt / "t").read_text(), "left\nnext\n")
+        self.assertEqual((self.mnt / "t").read_text(), "next\n")
 
-    def test_a_close_ends_a_refused_line_for_a_new_daemon_too(self):
+    def test_a_repeat_continues_a_refused_line_in_a_new_daemon(self):
+        shared = self.refuse_after_a_left_line()
+        self.restart()
+        self.crash()
+        os.write(shared, b"refused line\nnext\n")
+        self.assertEqual((self.mnt / "t").read_text(), "leftrefused line\nnext\n")
+
+    def test_the_close_of_a_copy_does_not_end_a_refused_line_for_a_new_daemon(self):
         shared = self.refuse_after_a_left_line()
         os.close(os.dup(shared))
         self.crash()
-        os.write(shared, b"next\n")
-        self.assertEqual((self.mnt / "t").read_text(), "left\nnext\n")
+        os.write(shared, b"line\nnext\n")
+        self.assertEqual((self.mnt / "t").read_text(), "next\n")
 
     def test_each_way_to_end_the_mount_works_while_no_node_answers(self):
         for command in [None, [WALRUS, "umount", "--force", self.mnt], ["fusermount3", "-u", self.mnt]]:
@@ -531,9 +561,9 @@ assert all(isinstance(call.exception(), TimeoutError) for call in calls)"""
             self.assertEqual(done.returncode, 64, done.stderr)
             self.assertIn("cannot take its connections over", done.stderr)
             server = self.spawn(WALRUS, *serve, "config=none,revive=auto", stderr=subprocess.PIPE)
-            self.assertIn(b"not using -o revive", server.stderr.readline())
             while b"serving" not in (line := server.stderr.readline()):
                 self.assertTrue(line)
+                self.assertNotIn(b"revive", line)  # auto is the default, so it needs no remark
             self.assertIn("cannot be handed over", self.restart_fails())
             server.terminate()
             self.assertEqual(server.wait(90), 0)
