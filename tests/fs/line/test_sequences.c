@@ -247,7 +247,9 @@ static bool run_write(struct program *program, struct program *other, enum actio
         memcpy(program->failed, text, sizeof text);
         program->failed_ends_line = text[strlen(text) - 1] == '\n';
     }
-    if (took_over && keeps_writer) {
+    if (is_between_lines(program)) { /* the inherited line is gone, so the next one is the program's own */
+        program->is_orphan = program->is_shared = false;
+    } else if (took_over && keeps_writer) {
         pass_line(program, other);
         other->is_shared = true;
     }
