@@ -16,9 +16,9 @@ struct label {
 };
 
 /* A date counts only if it begins with the year and the month, so 31122026 is none. */
-static struct label label_of(const struct file_log *log, const struct file_part *part)
+static struct label label_of(const char *log_path, const struct file_part *part)
 {
-    const char *own = basename(log->path);
+    const char *own = basename(log_path);
     const char *name = basename(part->path);
     struct label label = {};
     unsigned groups = 0;
@@ -50,7 +50,7 @@ static bool has_lost_time(const struct file_part *part)
 
 /* The unread parts, and what shows the way in which their numbers run. */
 struct series {
-    const struct file_log *log;
+    const char *log_path;
     const struct file_part *known; /* the newest rotated part with a mark, or null */
     const struct file_part *low, *high;
     uint64_t live_born_ns;
@@ -62,14 +62,14 @@ static enum direction direction_of_numbers(const struct series *series)
 {
     const struct file_part *low = series->low;
     const struct file_part *high = series->high;
-    const uint64_t least = label_of(series->log, low).value;
-    const uint64_t most = label_of(series->log, high).value;
+    const uint64_t least = label_of(series->log_path, low).value;
+    const uint64_t most = label_of(series->log_path, high).value;
 
     /* Times that are kept decide if they agree with logrotate's way, or with the births, as in a ring of names. */
     if (!series->has_lost_time && (!series->rises || (!series->falls && low->born_ns <= high->born_ns)))
         return BY_TIME;
     if (series->known != nullptr && name_shape(series->known->path) == name_shape(low->path)) {
-        const uint64_t known = label_of(series->log, series->known).value;
+        const uint64_t known = label_of(series->log_path, series->known).value;
 
         if (known == most + 1 || known + 1 == least)
             return known > most ? FALLING : RISING;
@@ -87,19 +87,19 @@ static enum direction direction_of_numbers(const struct series *series)
 
 static enum direction direction_of(struct series *series, const struct file_part *first, size_t count)
 {
-    const struct label label = label_of(series->log, first);
+    const struct label label = label_of(series->log_path, first);
 
     series->low = series->high = first;
     series->has_lost_time = has_lost_time(first);
     for (const struct file_part *part = first + 1; part < first + count; part++) {
-        const struct label now = label_of(series->log, part);
-        const uint64_t before = label_of(series->log, part - 1).value;
+        const struct label now = label_of(series->log_path, part);
+        const uint64_t before = label_of(series->log_path, part - 1).value;
 
         if (now.kind != label.kind || name_shape(part->path) != name_shape(first->path) ||
             (now.kind == LABEL_DATE && now.digits != label.digits))
             return BY_TIME;
-        series->low = now.value < label_of(series->log, series->low).value ? part : series->low;
-        series->high = now.value > label_of(series->log, series->high).value ? part : series->high;
+        series->low = now.value < label_of(series->log_path, series->low).value ? part : series->low;
+        series->high = now.value > label_of(series->log_path, series->high).value ? part : series->high;
         series->rises |= now.value > before;
         series->falls |= now.value < before;
         series->has_lost_time |= has_lost_time(part);
@@ -117,9 +117,9 @@ static int compare_ranks(const void *a, const void *b)
                : (left->modified_ns > right->modified_ns) - (left->modified_ns < right->modified_ns);
 }
 
-void file_order_by_names(const struct file_log *log, struct file_parts *parts)
+void file_order_by_names(const char *log_path, uint64_t floor_ns, struct file_parts *parts)
 {
-    struct series series = {log};
+    struct series series = {log_path};
     struct file_part *first = parts->items;
     size_t count = 0;
 
@@ -130,7 +130,7 @@ void file_order_by_names(const struct file_log *log, struct file_parts *parts)
         } else if (part->number != 0 && !part->is_adrift) {
             series.known = part->role != PART_HELD ? part : nullptr;
             first = part + 1;
-        } else if ((part->is_adrift && part->role == PART_ROTATED) || file_part_is_unread(part, log->place.floor_ns)) {
+        } else if ((part->is_adrift && part->role == PART_ROTATED) || file_part_is_unread(part, floor_ns)) {
             const struct file_part other = first[count];
 
             first[count++] = *part;
@@ -143,7 +143,7 @@ void file_order_by_names(const struct file_log *log, struct file_parts *parts)
         parts->unordered[1] = series.high->path;
     } else if (direction != BY_TIME) {
         for (size_t i = 0; i < count; i++)
-            first[i].rank = direction * (int64_t)label_of(log, &first[i]).value;
+            first[i].rank = direction * (int64_t)label_of(log_path, &first[i]).value;
         qsort(first, count, sizeof *first, compare_ranks);
     }
 }

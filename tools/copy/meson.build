@@ -12,6 +12,7 @@ tool_sources += files(
   'copy_target.c',
   'file_log.c',
   'file_order.c',
+  'file_part.c',
   'file_reader.c',
   'file_route.c',
   'file_scan.c',
