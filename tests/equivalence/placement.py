@@ -21,7 +21,9 @@ def names_in(step):
 
 
 def words_in(step):
-    return set(re.findall(r"\w+", json.dumps(step.arguments).replace(r"\t", " ").replace(r"\n", " ")))
+    """They include the whole names of rotations, such as a.1 and b-2027."""
+    text = json.dumps(step.arguments).replace(r"\t", " ").replace(r"\n", " ")
+    return {*re.findall(r"\w+", text), *re.findall(r"\w[\w.-]*", text)}
 
 
 def unit_of(pair, name):
