@@ -34,6 +34,31 @@ search, searches the rest, and exits with 65.
 *--follow* goes on after that message. It also goes on if you may not read a topic of a directory, and searches that topic
 as soon as you may. With *-q*, a selected line gives the exit code 0 even after a failure.
 
+# TIMES IN LINES
+
+A line has a time if it begins in one of these ways. A date anywhere else is part of the message.
+
+```
+2026-01-31T10:00:00.5+01:00                    RFC 3339, RFC 5424 after <13>1, CRI
+[2026-01-31 10:00:00,500]                      also without brackets, or with a zone
+2026/01/31 10:00:00                            nginx's error log
+INFO [main] 2026-01-31 10:00:00                any of those after a level
+Jan 31 10:00:00                                syslog, also after <13>
+[Sat Jan 31 10:00:00.5 2026]                   Apache's error log
+HOST - USER [31/Jan/2026:10:00:00 +0100] "     the common log format
+I0131 10:00:00.500000                          klog
+1769850000.500000                              Zeek and Squid
+{"level":"info","time":"2026-01-31T09:00:00Z"  JSON
+level=info ts=1769850000500                    logfmt
+```
+
+In JSON and logfmt, the first of these fields counts that has a date, or the seconds, milliseconds, microseconds or nanoseconds
+since 1970: time, ts, t, @t, timestamp, Timestamp, @timestamp, datetime, asctime, timeMillis, time_local, time_iso8601 and
+\_\_REALTIME_TIMESTAMP. Nested objects do not count.
+
+A time is local unless it has an offset, Z, UTC or GMT. In the hour that repeats when summer time ends, the line before it decides.
+A date without a year gets the latest year that puts it at most a day after the file's last write.
+
 # COMMANDS
 
 @command grep@

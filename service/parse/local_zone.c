@@ -133,3 +133,8 @@ enum local_showings local_zone_find(int64_t clock_seconds, int64_t *seconds)
     *seconds = old_fits ? by_old_offset : by_new_offset;
     return old_fits && new_fits && by_old_offset != by_new_offset ? LOCAL_TWICE : LOCAL_ONCE;
 }
+
+int64_t local_zone_find_again(int64_t clock_seconds)
+{
+    return clock_seconds - local_zone_seconds_east(clock_seconds + SEARCH_SECONDS);
+}

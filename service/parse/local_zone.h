@@ -27,4 +27,7 @@ long local_zone_seconds_east(int64_t seconds);
  */
 enum local_showings local_zone_find(int64_t clock_seconds, int64_t *seconds);
 
+/* The second moment at which the local clock shows a time that is LOCAL_TWICE. */
+int64_t local_zone_find_again(int64_t clock_seconds);
+
 #endif

@@ -4,6 +4,8 @@ service_sources += files(
   'config_file.c',
   'field_doubt.c',
   'job_answer.c',
+  'line_stamp.c',
+  'line_time.c',
   'local_zone.c',
   'offset_text.c',
   'result_parser.c',

@@ -11,6 +11,7 @@
 #include <walrus/walrus.h>
 #include <walrus/walrus_daemon.h>
 
+#include "service/parse/calendar.h"
 #include "service/parse/local_zone.h"
 
 #define NS_PER_SECOND UINT64_C(1000000000)
@@ -366,31 +367,10 @@ static enum time_doubt convert_local(int64_t clock_seconds, int64_t *seconds)
     return TIME_CERTAIN;
 }
 
-static int days_in_month(int year, int month)
-{
-    static const int days[] = {31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31};
-    bool is_leap_year = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
-    return month == 2 && is_leap_year ? 29 : days[month - 1];
-}
-
-static int leap_days_before(int year)
-{
-    return (year - 1) / 4 - (year - 1) / 100 + (year - 1) / 400;
-}
-
-/* This runs for each @time of a batch, and timegm(3) is several times slower. */
-static int64_t days_since_1970(int year, int month, int day)
-{
-    int64_t days = (year - 1970) * 365L + leap_days_before(year) - leap_days_before(1970);
-    for (int earlier = 1; earlier < month; earlier++) {
-        days += days_in_month(year, earlier);
-    }
-    return days + day - 1;
-}
-
 static const char *convert(struct scan *scan, struct typed_time *time)
 {
-    if (scan->month < 1 || scan->month > 12 || scan->day < 1 || scan->day > days_in_month(scan->year, scan->month)) {
+    if (scan->month < 1 || scan->month > 12 || scan->day < 1 ||
+        scan->day > calendar_days_in_month(scan->year, scan->month)) {
         return "that date does not exist";
     }
     if (scan->hour > 23 || scan->minute > 59 || scan->second > 60) {
@@ -401,7 +381,7 @@ static const char *convert(struct scan *scan, struct typed_time *time)
                              .tm_mday = scan->day,
                              .tm_hour = scan->hour,
                              .tm_min = scan->minute};
-    int64_t midnight = days_since_1970(scan->year, scan->month, scan->day) * 24 * 3600;
+    int64_t midnight = calendar_days_since_1970(scan->year, scan->month, scan->day) * 24 * 3600;
     int64_t seconds = midnight + scan->hour * 3600L + scan->minute * 60L + scan->second;
     if (time->form == TIME_LOCAL_DATE || time->form == TIME_LOCAL_DAY) {
         if (!local_zone_is_valid()) {
@@ -468,9 +448,9 @@ static bool parse_months(const char *text, uint64_t now_ns, int direction, uint6
     bool is_years = !is_months && (take_word(&scan, "y") || take_word(&scan, "year") || take_word(&scan, "years"));
     const struct scan today = local_date(now_ns, 0);
     int months = today.year * 12 + today.month - 1 + direction * count * (is_years ? 12 : 1);
-    int last_day = days_in_month(months / 12, months % 12 + 1);
-    int64_t days = days_since_1970(months / 12, months % 12 + 1, today.day < last_day ? today.day : last_day) -
-                   days_since_1970(today.year, today.month, today.day);
+    int last_day = calendar_days_in_month(months / 12, months % 12 + 1);
+    int64_t days = calendar_days_since_1970(months / 12, months % 12 + 1, today.day < last_day ? today.day : last_day) -
+                   calendar_days_since_1970(today.year, today.month, today.day);
     uint64_t seconds = (uint64_t)llabs(days) * 24 * 3600;
     *distance_ns = (seconds < SECONDS_MAX ? seconds : SECONDS_MAX) * NS_PER_SECOND;
     return (is_months || is_years) && *scan.at == '\0';

@@ -1,4 +1,5 @@
-foreach name : ['batch_parser', 'budget', 'json', 'offset_text', 'proc', 'result_parser', 'splitter', 'time_text', 'words']
+foreach name : ['batch_parser', 'budget', 'json', 'line_time', 'offset_text', 'proc', 'result_parser', 'splitter',
+  'time_text', 'words']
   test('service ' + name, executable('test_' + name, 'test_' + name + '.c', include_directories: test_includes,
     dependencies: [service_dep, cmocka]), suite: 'unit', timeout: 120)
 endforeach
