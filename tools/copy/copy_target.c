@@ -161,7 +161,7 @@ static enum walrus_code read_place(struct route *route, const char *name, struct
         return code;
 
     const bool is_ours = route->file != nullptr
-                             ? route->file->is_stored
+                             ? file_log_is_stored(route->file)
                              : copy_place_read(&route->place, &stored) && route->place.origin == route->origin;
     route->is_inherited = is_ours && route->version == 0;
     route->has_place = is_ours || (route->version == 0 && info.next_sequence == 0);

@@ -48,13 +48,6 @@ static struct listed_name *make_name(struct file_lister *lister, const char *pat
     return name;
 }
 
-static void set_status(struct source_file *file, struct file_status status)
-{
-    if (memcmp(&file->listed.status, &status, sizeof status) != 0)
-        file->has_text[0] = file->has_text[1] = false;
-    file->listed.status = status;
-}
-
 /* `status` is null for a link that leads nowhere. */
 static void add_name(struct file_lister *lister, const char *path, struct file_status *status, bool is_link)
 {
@@ -84,7 +77,7 @@ static void add_name(struct file_lister *lister, const char *path, struct file_s
     }
     if ((lister->has_failed |= file == nullptr))
         return;
-    set_status(&file->source, *status);
+    file_status_set(&file->source, *status);
     if (file->source.listed.names == file->former)
         file->source.listed.names = nullptr;
     name->file = &file->source.listed;
@@ -364,9 +357,8 @@ void file_lister_end(struct file_lister *lister)
             remove_file(lister, file);
             continue;
         }
-        status.id = listed->status.id;
         if (listed->names == nullptr)
-            set_status(&file->source, status);
+            file_status_set(&file->source, status);
         listed->number = ++number;
         /* The former name tells the log of a file that has no row yet. */
         while (*end != nullptr && *end != file->former && file->route == nullptr)

@@ -44,6 +44,12 @@ bool file_lister_has_searched(const struct file_lister *lister, const char *path
 /* Null if there is none. */
 struct found_file *file_lister_find(const struct file_lister *lister, uint64_t id);
 
+/* The file that the last plan has given to the row, or null. */
+static inline struct found_file *file_lister_file_of(const struct file_lister *lister, const struct ledger_row *row)
+{
+    return row->file != 0 ? file_lister_find(lister, row->id) : nullptr;
+}
+
 /* A follower keeps the file open, so that it can read it to its end after a deletion or a move to anywhere. */
 void file_lister_hold(struct file_lister *lister, struct found_file *file);
 void file_lister_release(struct file_lister *lister, struct found_file *file);

@@ -26,25 +26,22 @@ struct file_log {
     struct ledger_log ledger; /* its rows and other paths are from malloc() */
     uint64_t active;          /* the serial of the row for which the target counts entries */
     char directory[FILE_DIRECTORY_BYTES];
-    bool is_stored; /* the target has a ledger for it */
-    bool is_dirty;  /* a plan has changed the rows since */
+    bool is_dirty; /* a plan has changed the rows since they were stored */
     bool is_indexed;
     bool is_unplanned;   /* the rows were read since the last plan */
     bool has_lost_topic; /* it was stored, and is no longer */
-    bool is_retired;     /* it is to leave the index */
 
     /* For file_store.c. */
-    uint64_t place_sum; /* of the text that the rows follow, or 0 */
+    uint64_t place_sum; /* of the text that the rows follow; 0: the target has no ledger */
     uint64_t copied;    /* entries after that text, which they include */
     struct file_pages pages;
     size_t paged_count; /* of the rows in them */
 
     /* For file_scan.c and file_route.c. */
     struct file_match match;
-    uint64_t
-        wanted_scan;    /* the last one with a file that may belong to it. That of the route: with a file of its path */
-    uint64_t near_scan; /* the last one that has listed its directories */
-    bool is_tried;      /* the target was asked for its place */
+    /* The last scan with a file that may belong to it. The route has the last one with a file of its path. */
+    uint64_t wanted_scan;
+    bool is_tried; /* the target was asked for its place */
     bool was_planned;
     unsigned refill_doubts;
     bool is_held, is_unsure, looks_below;
@@ -57,6 +54,23 @@ struct file_log {
 static inline struct ledger_row *file_log_rows(struct file_log *log)
 {
     return (struct ledger_row *)log->ledger.rows;
+}
+
+static inline bool file_log_is_stored(const struct file_log *log)
+{
+    return log->place_sum != 0;
+}
+
+/* Whether it has neither rows nor files, and so is to leave the index. */
+static inline bool file_log_is_retired(const struct file_log *log)
+{
+    return log->ledger.standing != LOG_UNREAD && log->ledger.row_count == 0 && !log->is_dirty &&
+           log->wanted_scan != log->route->copier->scan;
+}
+
+static inline bool file_log_awaits_index(const struct file_log *log)
+{
+    return !log->is_indexed && log->ledger.standing == LOG_OURS && !file_log_is_retired(log);
 }
 
 #endif

@@ -140,7 +140,8 @@ static void keep_items(struct copier *copier, const struct file_page *page, stru
         HASH_FIND_STR(copier->routes, file_topic_name(path + name_at, bytes - name_at, name), route);
         const bool is_same =
             route != nullptr && strlen(route->file->path) == bytes && memcmp(route->file->path, path, bytes) == 0;
-        if (route == nullptr || (is_same ? !route->file->is_retired : route->file->ledger.standing != LOG_OURS))
+        if (route == nullptr ||
+            (is_same ? !file_log_is_retired(route->file) : route->file->ledger.standing != LOG_OURS))
             buffer_append(text, item, (size_t)(at - item));
     }
 }
@@ -160,7 +161,7 @@ enum walrus_code file_index_update(struct copier *copier, struct file_pages *ind
             struct file_log *log = route->file;
             char item[WALRUS_COPY_TEXT_MAX];
 
-            if (log->is_indexed || log->ledger.standing != LOG_OURS || log->is_retired)
+            if (!file_log_awaits_index(log))
                 continue;
             const size_t bytes = (size_t)snprintf(item, sizeof item, "%zu:%zu:%s%s", log->match.name_at,
                                                   strlen(log->path) + strlen(log->ending), log->path, log->ending);

@@ -57,13 +57,22 @@ int file_status_read(int fd, const char *path, int flags, struct file_status *st
     return S_ISREG(got.stx_mode) ? 0 : S_ISDIR(got.stx_mode) ? EISDIR : S_ISLNK(got.stx_mode) ? ELOOP : ENODEV;
 }
 
+void file_status_set(struct source_file *file, struct file_status status)
+{
+    status.id = file->listed.status.id;
+    if (memcmp(&file->listed.status, &status, sizeof status) != 0)
+        file->has_text[0] = file->has_text[1] = false;
+    file->listed.status = status;
+}
+
 /* It opens without O_NONBLOCK, because a topic on a mount would then be consumed. */
 void file_reader_open(struct file_reader *reader, const struct listed_file *file)
 {
     const int held = ((const struct source_file *)file)->fd;
     struct file_status now = {};
 
-    *reader = (struct file_reader){.trusted_size = UINT64_MAX};
+    *reader =
+        (struct file_reader){.trusted_size = UINT64_MAX, .is_named_as_archive = name_is_packed(file->names->path)};
     reader->fd = held >= 0 ? fcntl(held, F_DUPFD_CLOEXEC, 0) : open(file->names->path, O_RDONLY | O_CLOEXEC | O_NOCTTY);
     reader->error = reader->fd < 0 ? errno : file_status_read(reader->fd, "", 0, &now);
     if (reader->error == ENOENT || (reader->error == 0 && held < 0 && !file_is_same(&file->status, &now)))
@@ -214,6 +223,8 @@ enum file_kind file_mark_start(struct file_reader *reader, struct file_mark *mar
     struct walrus_slice head = read_text(reader, start, SAMPLE_BYTES);
 
     *mark = (struct file_mark){.has_sum = true};
+    if (head.length == 0 && reader->is_named_as_archive && reader->unpacker == nullptr && reader->error == 0)
+        reader->error = EBADMSG;
     const enum file_kind kind = head.length > 0 ? kind_of(head.data, head.length) : FILE_HAS_NO_LINE;
     if (kind != FILE_IS_TEXT)
         return kind;
@@ -330,9 +341,7 @@ static struct file_text examine(const struct listed_file *listed, bool is_end)
         text->kind = file_mark_start(&reader, &text->mark, is_end);
     if (is_end && text->kind == FILE_IS_TEXT)
         file_mark_end(&reader, &text->mark, true);
-    /* After a power cut, an archive may have no bytes or only zeros. */
-    const bool is_void = name_is_packed(listed->names->path) && !text->is_packed && text->kind == FILE_HAS_NO_LINE;
-    text->error = reader.error == 0 && is_void ? EBADMSG : reader.error;
+    text->error = reader.error;
     file->has_text[is_end] = text->error == 0 || text->error == EBADMSG;
     file_reader_close(&reader);
     return *text;

@@ -13,13 +13,16 @@ struct source_file {
     struct listed_file listed;
     int fd;                    /* -1 unless a follower keeps it open */
     struct file_text texts[2]; /* the last answers about its start and its end */
-    bool has_text[2];          /* clear them when the status changes */
+    bool has_text[2];          /* until the status changes */
 };
 
 extern const struct file_texts file_texts_on_disk;
 
 /* As statx() with these flags, for a regular file. Returns 0, EISDIR, ENODEV for any other type, or another errno. */
 [[nodiscard]] int file_status_read(int fd, const char *path, int flags, struct file_status *status);
+
+/* The file keeps the identity under which it is listed. */
+void file_status_set(struct source_file *file, struct file_status status);
 
 struct file_reader {
     int fd;
@@ -28,6 +31,7 @@ struct file_reader {
     int error;             /* an errno, or that of unpacker_read(). The text then ends early */
     bool has_cut;          /* a line was longer than FILE_LINE_MAX */
     bool has_met_zero;
+    bool is_named_as_archive;
     struct buffer window;
     uint64_t window_offset;    /* in the text of a compressed file */
     struct unpacker *unpacker; /* null for a plain file */
@@ -37,7 +41,10 @@ struct file_reader {
 void file_reader_open(struct file_reader *reader, const struct listed_file *file);
 void file_reader_close(struct file_reader *reader);
 
-/* Sets the mark before the first line. With `takes_rest`, a last line counts without its newline. */
+/*
+ * Sets the mark before the first line. With `takes_rest`, a last line counts without its newline. An archive with no
+ * bytes or only zeros, as after a power cut, has the error EBADMSG.
+ */
 enum file_kind file_mark_start(struct file_reader *reader, struct file_mark *mark, bool takes_rest);
 
 /* Moves such a mark after the last line. Of a large plain file, it reads only the end. */

@@ -6,7 +6,6 @@
 #include "service/base/clock.h"
 #include "service/base/invariant.h"
 #include "service/base/parallel.h"
-#include "tools/copy/copy_names.h"
 #include "tools/copy/copy_target.h"
 #include "tools/copy/file_report.h"
 #include "tools/copy/file_scan.h"
@@ -200,13 +199,10 @@ static enum walrus_code send_file(struct visit *visit, bool is_left, bool *stops
     }
     if (*stops)
         return code;
-    const bool is_void =
-        name_is_packed(visit->file->names->path) && reader->unpacker == nullptr && row->mark.first_bytes == 0;
-    if (reader->error != 0 || is_void)
-        file_tell_unread(route, visit->file->names->path,
-                         &(struct file_text){reader->error != 0 ? reader->error : EBADMSG});
+    if (reader->error != 0)
+        file_tell_unread(route, visit->file->names->path, &(struct file_text){reader->error});
     row->is_finished =
-        is_void || reader->error == EBADMSG ||
+        reader->error == EBADMSG ||
         (reader->error == 0 && (row->mark.offset == status->size || (visit->takes_rest && !reader->has_met_zero)));
     route->is_unsettled |= row->is_finished;
     if (reader->has_met_zero && reader->trusted_size > 0)
@@ -230,12 +226,12 @@ static bool measure_files(struct route *route, struct file_lister *lister)
     struct file_log *log = route->file;
 
     for (const struct ledger_row *row = log->ledger.rows + log->ledger.row_count; row > log->ledger.rows;) {
-        struct found_file *file = (--row)->file != 0 ? file_lister_find(lister, row->id) : nullptr;
+        struct found_file *file = file_lister_file_of(lister, --row);
         struct file_status now;
 
         if (file == nullptr || file->source.fd < 0 || file_status_read(file->source.fd, "", 0, &now) != 0)
             continue;
-        struct file_status *listed = &file->source.listed.status;
+        const struct file_status *listed = &file->source.listed.status;
         if (now.size == listed->size && now.modified_ns == listed->modified_ns)
             continue;
         if (now.size <= listed->size || row->mark.first_bytes == 0 || row->state > ROW_ROTATED ||
@@ -247,9 +243,7 @@ static bool measure_files(struct route *route, struct file_lister *lister)
                 return false;
             continue;
         }
-        now.id = listed->id;
-        *listed = now;
-        file->source.has_text[0] = file->source.has_text[1] = false;
+        file_status_set(&file->source, now);
     }
     return true;
 }
@@ -261,8 +255,7 @@ static bool find_attributes(struct route *route, const struct file_lister *liste
     const struct found_file *newest = nullptr;
 
     for (const struct ledger_row *row = ledger->rows; row < ledger->rows + ledger->row_count; row++) {
-        const struct found_file *file =
-            row->file != 0 && row->state != ROW_COPY ? file_lister_find(lister, row->id) : nullptr;
+        const struct found_file *file = row->state != ROW_COPY ? file_lister_file_of(lister, row) : nullptr;
 
         newest = file != nullptr && (file->source.listed.status.size > 0 || newest == nullptr) ? file : newest;
     }
@@ -275,8 +268,8 @@ static bool find_attributes(struct route *route, const struct file_lister *liste
 static void sync_empty_log(const struct file_log *log, const struct file_lister *lister)
 {
     for (const struct ledger_row *row = log->ledger.rows; row < log->ledger.rows + log->ledger.row_count; row++) {
-        const bool is_empty_log = row->file != 0 && row->state <= ROW_IDLE && row->size == 0;
-        const struct found_file *file = is_empty_log ? file_lister_find(lister, row->id) : nullptr;
+        const bool is_empty_log = row->state <= ROW_IDLE && row->size == 0;
+        const struct found_file *file = is_empty_log ? file_lister_file_of(lister, row) : nullptr;
         struct file_reader reader;
 
         if (file == nullptr)
@@ -291,7 +284,7 @@ static void sync_empty_log(const struct file_log *log, const struct file_lister 
 /* The file of a row that has lines to send, or null. */
 static const struct listed_file *find_work(const struct file_lister *lister, const struct ledger_row *row)
 {
-    const struct found_file *file = row->file != 0 ? file_lister_find(lister, row->id) : nullptr;
+    const struct found_file *file = file_lister_file_of(lister, row);
 
     if (file == nullptr || row->state > ROW_ROTATED || row->uncounted > 0)
         return nullptr;
@@ -329,7 +322,7 @@ static enum walrus_code read_place(struct route *route, struct walrus_error *err
     const enum walrus_code code = copy_target_open(route, false, error);
 
     log->is_tried = true;
-    if (!file_store_lacks_place(code) || (log->is_stored && code != WALRUS_E_NOT_FOUND))
+    if (!file_store_lacks_place(code) || (file_log_is_stored(log) && code != WALRUS_E_NOT_FOUND))
         return code;
     service_topic_close(route->to);
     route->to = nullptr;

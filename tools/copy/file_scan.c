@@ -26,8 +26,7 @@ struct file_source {
     bool has_read_index;
     struct file_log *logs; /* by path */
     bool lacks_index;      /* the user may not use it */
-    bool has_indexed;      /* some log of these arguments, so they are past their upgrade from 0.4.0 */
-    bool has_upgraded;     /* this process has looked for the logs of 0.4.0 */
+    bool has_upgraded;     /* this process has looked for the logs of 0.4.0, or the index has one of its logs */
     bool is_planned;
     uint64_t again_ms; /* when to scan again, or 0 */
     unsigned pauses;
@@ -128,7 +127,7 @@ static void want_indexed(struct copier *copier, const char *path, size_t name_at
     match.name_at = name_at;
     struct file_log *log = want_log(copier, path, match);
     if (log != nullptr)
-        log->is_indexed = copier->files->has_indexed = true;
+        log->is_indexed = copier->files->has_upgraded = true;
 }
 
 /* Without a file of its own, it is only there in case the target has a place for it. */
@@ -213,7 +212,7 @@ static enum walrus_code want_files(struct copier *copier, struct walrus_error *e
     enum walrus_code code = WALRUS_OK;
     bool may_be_old = false;
 
-    for (unsigned i = 0; i < copier->cli->argument_count && !source->has_indexed && !source->has_upgraded; i++)
+    for (unsigned i = 0; i < copier->cli->argument_count && !source->has_upgraded; i++)
         may_be_old |= !copier->arguments[i].is_new;
     for (struct listed_file *file = source->lister.listing.files; file != nullptr; file = file->hh.next)
         ((struct found_file *)file)->is_known = false;
@@ -273,9 +272,8 @@ static void list_near_logs(struct file_source *source)
     for (struct file_log *log = source->logs; log != nullptr; log = log->hh.next) {
         const struct listed_name *name = file_listing_find_name(&source->lister.listing, log->path);
 
-        if (log->near_scan == source->lister.copier->scan || log->ledger.standing == LOG_UNREAD)
+        if (log->ledger.standing == LOG_UNREAD)
             continue;
-        log->near_scan = source->lister.copier->scan;
         free((char *)log->ledger.other_paths[0]);
         log->ledger.other_paths[0] = name != nullptr && name->is_link ? target_of(log->path) : nullptr;
         file_lister_add_near(&source->lister, log->path, log->looks_below);
@@ -354,7 +352,7 @@ static void take_rows(struct file_source *source, struct file_log *log, struct l
     log->is_dirty |= plan->row_count != ledger->row_count || ledger->standing != LOG_OURS || ledger->old_shape != 0;
     for (size_t i = 0; i < plan->row_count; i++) {
         const struct ledger_row *row = &plan->rows[i];
-        struct found_file *file = row->file != 0 ? file_lister_find(&source->lister, row->id) : nullptr;
+        struct found_file *file = file_lister_file_of(&source->lister, row);
 
         log->is_dirty = log->is_dirty || !file_store_is_same(row, &ledger->rows[i]);
         if (file == nullptr)
@@ -512,10 +510,7 @@ static enum walrus_code update_index(struct copier *copier, struct walrus_error 
     bool has_news = false;
 
     for (log = source->logs; log != nullptr; log = log->hh.next) {
-        const bool is_empty = log->ledger.standing != LOG_UNREAD && log->ledger.row_count == 0 && !log->is_dirty;
-
-        log->is_retired = is_empty && log->wanted_scan != copier->scan;
-        has_news |= log->is_indexed ? log->is_retired : log->ledger.standing == LOG_OURS && !log->is_retired;
+        has_news |= file_log_awaits_index(log) || (log->is_indexed && file_log_is_retired(log));
         /* The target may be another one by now. */
         has_news |= log->has_lost_topic;
         source->has_read_index &= !log->has_lost_topic;
@@ -529,7 +524,7 @@ static enum walrus_code update_index(struct copier *copier, struct walrus_error 
     }
     HASH_ITER(hh, source->logs, log, next)
     {
-        if (code == WALRUS_OK && log->is_retired)
+        if (code == WALRUS_OK && file_log_is_retired(log))
             remove_log(source, log);
     }
     return code;

@@ -253,15 +253,14 @@ enum walrus_code file_store_take(struct route *route, const struct walrus_copy_p
     struct file_log *log = route->file;
     const bool is_ledger = strncmp(stored->text, PREFIX, strlen(PREFIX)) == 0 ||
                            strncmp(stored->text, OLD_PREFIX, strlen(OLD_PREFIX)) == 0;
-    const uint64_t sum = crc64_sum(1, stored->text, strlen(stored->text));
+    const uint64_t sum = is_ledger ? crc64_sum(1, stored->text, strlen(stored->text)) : 0;
     uint64_t head[HEAD_NUMBERS] = {};
     struct row_list rows = {};
 
-    if (log->ledger.standing != LOG_UNREAD &&
-        (is_ledger ? sum == log->place_sum && stored->copied == log->copied : !log->is_stored))
+    if (log->ledger.standing != LOG_UNREAD && sum == log->place_sum && (!is_ledger || stored->copied == log->copied))
         return WALRUS_OK;
     file_pages_free(&log->pages);
-    log->has_lost_topic |= log->is_stored && !is_ledger;
+    log->has_lost_topic |= file_log_is_stored(log) && !is_ledger;
     log->ledger.standing = LOG_NEW;
     log->ledger.old_shape = log->paged_count = log->active = 0;
     const enum walrus_code code = is_ledger ? read_rows(route, stored->text, head, &rows, error) : WALRUS_OK;
@@ -281,7 +280,6 @@ enum walrus_code file_store_take(struct route *route, const struct walrus_copy_p
     log->ledger.standing = code == WALRUS_OK ? log->ledger.standing : LOG_UNREAD;
     log->place_sum = sum;
     log->copied = stored->copied;
-    log->is_stored = is_ledger;
     log->is_dirty = false;
     log->is_held = log->is_unplanned = true;
     return code;
@@ -375,7 +373,6 @@ enum walrus_code file_store_put(struct route *route, const struct file_mark *ahe
     if (code == WALRUS_OK) {
         log->place_sum = crc64_sum(1, text.chars, strlen(text.chars));
         log->copied = 0;
-        log->is_stored = true;
         log->is_dirty = route->is_unsettled = false;
     } else if (log->pages.count > 0) {
         log->ledger.standing = LOG_UNREAD; /* nobody knows which of the pages are written */
