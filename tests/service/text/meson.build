@@ -7,3 +7,6 @@ if have_cluster
   test('service cluster_key', executable('test_cluster_key', 'test_cluster_key.c', include_directories: test_includes,
     dependencies: [service_dep, cmocka]), suite: 'unit', timeout: 120)
 endif
+test('service line_time model', python, args: [files('line_time_model.py'),
+  executable('print_line_times', 'print_line_times.c', include_directories: test_includes, dependencies: service_dep)],
+  suite: 'programs', timeout: 120)
