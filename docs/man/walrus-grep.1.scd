@@ -34,6 +34,16 @@ search, searches the rest, and exits with 65.
 *--follow* goes on after that message. It also goes on if you may not read a topic of a directory, and searches that topic
 as soon as you may. With *-q*, a selected line gives the exit code 0 even after a failure.
 
+# RECORDS
+
+With *--records*, a line with a time and the lines without one after it form a record, such as a message and its stack trace. A
+record matches if one of its lines does. *-c*, *-m* and *--last* count records. *--since* and *--until* keep a record whole if
+one of its lines is in the period, and *--merge* goes by its first line. A record ends with its topic, at damage, or after 4 MiB.
+Lines that belong to no record are selected one by one, so a topic without times is searched as usual.
+
+*--follow* prints a record as soon as its lines so far select it, and its later lines as they come. So with *-v*, it prints a
+record whose only match is written later.
+
 # TIMES IN LINES
 
 A line has a time if it begins in one of these ways. A date anywhere else is part of the message.
@@ -69,6 +79,7 @@ $ printf 'GET /cart 500\\nGET /logo.png 200\\n' | walrus produce logs/web
 $ echo 'Timeout for /cart' | walrus produce logs/api
 $ walrus grep --since 1h -i timeout logs
 $ walrus grep --last 50 -n -C 2 /cart
+$ walrus grep --records Timeout logs
 $ walrus grep --merge --format '%I %t %s\\n' /cart logs
 ```
 

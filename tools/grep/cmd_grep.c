@@ -13,7 +13,7 @@
 #include "tools/cmd/commands.h"
 #include "tools/grep/grep.h"
 
-enum { KEY_SINCE = CLI_KEY_PRIVATE, KEY_UNTIL, KEY_MERGE, KEY_COLOUR, KEY_LAST, KEY_IGNORED };
+enum { KEY_SINCE = CLI_KEY_PRIVATE, KEY_UNTIL, KEY_MERGE, KEY_COLOUR, KEY_LAST, KEY_RECORDS, KEY_IGNORED };
 
 static uint64_t parse_count(const char *text, struct argp_state *state)
 {
@@ -35,6 +35,16 @@ static bool wants_colour(const char *when, struct argp_state *state)
     if (strcmp(when, "always") != 0 && strcmp(when, "never") != 0)
         argp_error(state, "invalid value '%s' for --color: expected auto, always or never", when);
     return strcmp(when, "always") == 0;
+}
+
+static void check_records(const struct grep *grep, struct argp_state *state)
+{
+    const struct results *results = &grep->search.results;
+
+    if (results->kind == RESULTS_MATCHES || results->has_context)
+        argp_error(state, "--records prints whole records, so it cannot be combined with -o, -A, -B or -C");
+    if (results->kind == RESULTS_RECORDS && grep->search.selection.is_of_entries)
+        argp_error(state, "--records cannot be combined with --json or --format, which print single entries");
 }
 
 static void finish_options(struct grep *grep, struct argp_state *state)
@@ -60,6 +70,10 @@ static void finish_options(struct grep *grep, struct argp_state *state)
         argp_error(state, "--last cannot be combined with -c, -l, -q or -m");
     if (selection->is_of_entries && (results->kind == RESULTS_MATCHES || results->has_numbers))
         argp_error(state, "-o and -n cannot be combined with --json or --format, which print whole entries");
+    if (selection->joins_lines) {
+        check_records(grep, state);
+        selection->is_of_entries = false; /* --json then prints only counts or names */
+    }
     if (!grep->has_pattern)
         argp_error(state, "missing argument: expected a pattern");
     if (grep->tail.has_since && !grep->tail.follow && grep->tail.since_ns > realtime_ns())
@@ -193,6 +207,9 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     case KEY_UNTIL:
         grep->until_ns = time_option_parse_past(grep->tail.cli, state, "--until", argument);
         return 0;
+    case KEY_RECORDS:
+        grep->search.selection.joins_lines = true;
+        return 0;
     case KEY_MERGE:
         grep->merges = true;
         return 0;
@@ -256,6 +273,8 @@ static const struct argp_option grep_options[] = {
     {"word-regexp", 'w', NULL, 0, "match only whole words", 0},
     {"line-regexp", 'x', NULL, 0, "match only whole lines", 0},
     {"invert-match", 'v', NULL, 0, "select the lines that do not match", 0},
+    {"records", KEY_RECORDS, NULL, 0,
+     "select and count whole records, such as stack traces: a line with a time, and the lines without one after it", 0},
     {NULL, 0, NULL, 0, "Entries:", 2},
     {"since", KEY_SINCE, "DATE", 0, "search the entries from this time on. DATE is " PAST_TIME_HELP, 0},
     {"until", KEY_UNTIL, "DATE", 0, "search the entries before this time", 0},

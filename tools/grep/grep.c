@@ -14,6 +14,7 @@
 
 #include "service/base/wire.h"
 #include "service/parse/binary.h"
+#include "tools/grep/record_range.h"
 
 /* --last searches ranges of entries from the end, each twice as long as the one before. */
 #define RANGE_ENTRIES_MIN 2048U
@@ -160,6 +161,18 @@ static int choose_compressed(struct grep *grep, struct named_source *named, bool
     return grep->pieces.failed ? cli_error(tail->cli, CLI_UNAVAILABLE, "out of memory") : CLI_OK;
 }
 
+/* A record is searched whole if any of its lines is in the period. Returns an exit code. */
+static int widen_to_records(struct grep *grep, const struct named_source *named, uint64_t end)
+{
+    struct replay *replay = &grep->tail.replay;
+    const bool goes_on = named->source.topic_id == grep->tail.info.id && named->searched == replay->position.sequence;
+    const struct period_piece limits = {goes_on ? named->searched : grep->tail.info.first_sequence, end};
+    struct walrus_error error = {};
+
+    return record_range_widen(replay, limits, &grep->pieces, &error) == WALRUS_OK ? CLI_OK
+                                                                                  : replay_fail(replay, &error);
+}
+
 /* Finds the pieces of the topic that are searched. A merge needs pieces whose times rise. Returns an exit code. */
 static int choose_pieces(struct grep *grep, struct named_source *named, uint64_t end, bool by_era)
 {
@@ -178,7 +191,7 @@ static int choose_pieces(struct grep *grep, struct named_source *named, uint64_t
         return choose_compressed(grep, named, is_new, end, by_era);
     if (period_find(replay->topic, period, replay->position.sequence, end, &grep->pieces, &error) != WALRUS_OK)
         return replay_fail(replay, &error);
-    return CLI_OK;
+    return grep->search.selection.joins_lines ? widen_to_records(grep, named, end) : CLI_OK;
 }
 
 /* Counts the lines or the selected records of a range, and prints nothing. Returns an exit code. */
@@ -199,9 +212,21 @@ static int count_range(struct grep *grep, const struct source *source, struct pe
     const int status = range.from < range.to ? search_range(&grep->search, &sums, &replay, range.to, UNSET) : CLI_OK;
     results->selected_max = selected_max;
     gzip_close(&sums.gzip);
+    results_drop_context(&sums);
     replay_free(&replay);
     *count = what == COUNTING_LINES ? sums.lines : sums.selected;
     return status;
+}
+
+/* With --records, moves *sequence back to the start of a record. Returns an exit code. */
+static int go_to_record(struct grep *grep, const struct source *source, uint64_t floor, uint64_t *sequence)
+{
+    struct walrus_error error = {};
+
+    if (!grep->search.selection.joins_lines || source->gzip_ns != 0 ||
+        record_range_find_start(&grep->tail.replay, floor, sequence, &error) == WALRUS_OK)
+        return CLI_OK;
+    return cli_fail(grep->tail.cli, &error, nullptr);
 }
 
 /* Narrows a piece to its last selected records and their context, and takes their number from *wanted. */
@@ -215,16 +240,21 @@ static int skip_to_last(struct grep *grep, struct source *source, struct period_
     int status = CLI_OK;
 
     for (uint64_t end = piece->to; status == CLI_OK && end > piece->from && found < *wanted;) {
-        const struct period_piece range = {end - MIN(size, end - piece->from), end};
+        struct period_piece range = {end - MIN(size, end - piece->from), end};
 
-        status = count_range(grep, source, range, COUNTING_SELECTED, &count);
+        status = go_to_record(grep, source, piece->from, &range.from);
+        if (status == CLI_OK)
+            status = count_range(grep, source, range, COUNTING_SELECTED, &count);
         if (count > 0)
             hits = (struct period_piece){range.from, found == 0 ? range.to : hits.to};
         found += count;
         end = range.from;
         size = MIN(2 * size, RANGE_ENTRIES_MAX);
     }
-    piece->from = hits.from - (source->gzip_ns == 0 ? MIN(results->before, hits.from - piece->from) : 0);
+    const uint64_t floor = piece->from;
+    piece->from = hits.from - (source->gzip_ns == 0 ? MIN(results->before, hits.from - floor) : 0);
+    if (status == CLI_OK && grep->tail.follow && found == 0) /* a new line may select the last record */
+        status = go_to_record(grep, source, floor, &piece->from);
     if (!grep->tail.follow) /* which needs the last lines, as the context of new ones */
         piece->to = hits.to + MIN(results->after, piece->to - hits.to);
     if (status == CLI_OK)
@@ -430,8 +460,11 @@ bool grep_excerpt(struct tail *tail, const char *name, const struct topic_excerp
     const struct entry_printer printer = {.topic = name, .json = tail->cli->json};
     const bool is_enough = excerpt->has_times == tail->wants_times && !grep->search.selection.is_of_entries &&
                            !(results->has_numbers && excerpt->skipped > 0);
+    const bool may_cut_record =
+        grep->search.selection.joins_lines && excerpt->text.length > 0 && (excerpt->skipped > 0 || tail->has_until);
 
-    if (excerpt->framing != WALRUS_FRAMING_LINE || has_compressed_name(name) || !search_excerpt(grep, excerpt))
+    if (excerpt->framing != WALRUS_FRAMING_LINE || has_compressed_name(name) || may_cut_record ||
+        !search_excerpt(grep, excerpt))
         return false;
     const bool has_match = grep->excerpt.spans.length > 0;
     struct named_source *named = !has_match || is_enough ? find_source(grep, &printer, true) : NULL;
@@ -462,7 +495,7 @@ bool grep_free_sources(struct grep *grep)
         for (struct named_source *earlier; named != NULL; named = earlier) {
             earlier = named->earlier;
             has_selected |= named->source.selected > 0;
-            buffer_free(&named->source.context.bytes);
+            results_drop_context(&named->source);
             gzip_close(&named->source.gzip);
             free(named);
         }

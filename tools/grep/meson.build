@@ -1,3 +1,3 @@
 tool_dependencies += [zstd, isal]
-tool_sources += files('automaton.c', 'chunk.c', 'cmd_grep.c', 'grep.c', 'gzip.c', 'merge.c', 'pattern.c', 'pool.c', 'results.c', 'search.c',
-  'syntax.c')
+tool_sources += files('automaton.c', 'chunk.c', 'cmd_grep.c', 'grep.c', 'gzip.c', 'merge.c', 'open_record.c', 'pattern.c', 'pool.c',
+  'record_range.c', 'records.c', 'results.c', 'search.c', 'syntax.c')

@@ -42,6 +42,7 @@ struct record {
     struct source *source;
     struct chunk *chunk;
     size_t start;
+    size_t end;
     bool is_selected;
 };
 
@@ -70,7 +71,7 @@ static size_t end_of(const struct results *results, const struct chunk *chunk, s
 static void count_lines(struct results *results, struct source *source, const struct chunk *chunk, size_t end)
 {
     for (; results->has_numbers && results->counted < end; source->lines++)
-        results->counted = end_of(results, chunk, results->counted);
+        results->counted = chunk_line_end(chunk, results->counted);
 }
 
 static void put_prefix(const struct results *results, struct out *out, const struct record *record)
@@ -86,21 +87,17 @@ static void put_prefix(const struct results *results, struct out *out, const str
     put(results, out, COLOUR_SEPARATOR, separator, 1);
 }
 
-static void format_record(struct results *results, struct out *out, const struct record *record)
+static void format_line(struct results *results, struct out *out, const struct record *record, size_t start, size_t end)
 {
     struct chunk *chunk = record->chunk;
-    const char *line = chunk->text.chars + record->start;
-    const size_t length = end_of(results, chunk, record->start) - record->start - 1;
+    const char *line = chunk->text.chars + start;
+    const size_t length = end - start - 1;
     const bool is_whole = results->kind == RESULTS_RECORDS;
     const struct match *matches = NULL;
     size_t count = 0;
     size_t done = 0;
 
-    if (results->selection->is_of_entries) {
-        print_entry(out, &record->source->printer, chunk_entry(chunk, record->start));
-        return;
-    }
-    count_lines(results, record->source, chunk, record->start);
+    count_lines(results, record->source, chunk, start);
     if (record->is_selected != results->selection->is_inverted && (results->has_colour || !is_whole))
         matches = matcher_list(results->matcher, line, length, &count);
     if (results->matcher->has_failed)
@@ -120,6 +117,18 @@ static void format_record(struct results *results, struct out *out, const struct
         out_write(out, line + done, length + 1 - done);
 }
 
+static void format_record(struct results *results, struct out *out, const struct record *record)
+{
+    if (results->selection->is_of_entries) {
+        print_entry(out, &record->source->printer, chunk_entry(record->chunk, record->start));
+        return;
+    }
+    for (size_t start = record->start, end; start < record->end; start = end) {
+        end = results->selection->joins_lines ? chunk_line_end(record->chunk, start) : record->end;
+        format_line(results, out, record, start, end);
+    }
+}
+
 /* Prints the record after the context that waits for it. */
 static void format_with_context(struct results *results, struct out *out, const struct record *record)
 {
@@ -128,16 +137,22 @@ static void format_with_context(struct results *results, struct out *out, const 
     format_record(results, out, record);
 }
 
+uint64_t results_time_ns(const struct source *source, const struct chunk *chunk, size_t place)
+{
+    if (chunk->kind == CHUNK_ENTRIES)
+        return chunk_entry(chunk, place)->time_ns;
+    return source->gzip_ns != 0 ? source->gzip_ns : chunk->time_ns;
+}
+
 /* In merged results, context after a selected record becomes a part of it. */
 static void keep_record(struct results *results, struct kept *kept, const struct record *record)
 {
     const struct source *source = record->source;
     const bool is_new = kept != source->merged || record->is_selected || kept->count == 0;
     const size_t head = kept->bytes.length - (is_new ? 0 : kept->last);
-    struct kept_record facts = {.time_ns = source->gzip_ns, .begins_group = !source->is_in_group};
+    struct kept_record facts = {.time_ns = results_time_ns(source, record->chunk, record->start),
+                                .begins_group = !source->is_in_group};
 
-    if (record->chunk->kind == CHUNK_ENTRIES)
-        facts.time_ns = chunk_entry(record->chunk, record->start)->time_ns;
     if (is_new)
         buffer_append(&kept->bytes, &facts, sizeof(facts));
     else
@@ -183,6 +198,8 @@ void results_take_merged(struct results *results, struct source *source, struct 
     if (prints) {
         separate(results, source, kept_first(merged).begins_group);
         kept_write_first(merged, &std_out);
+    } else if (merged->count == 1 && source->open.state == RECORD_PRINTED) {
+        source->open.state = RECORD_DROPPED; /* a follower must not print the rest of it */
     }
     kept_drop_first(merged);
 }
@@ -192,17 +209,19 @@ void results_take_merged(struct results *results, struct source *source, struct 
 /* The records in this part of the text are not selected. The first ones and the last ones may be context. */
 static void pass_over(struct results *results, struct source *source, struct chunk *chunk, size_t start, size_t end)
 {
-    struct record record = {source, chunk, start, false};
+    struct record record = {source, chunk, .start = start};
 
     for (; record.start < end && source->context_owed > 0; source->context_owed--) {
+        record.end = end_of(results, chunk, record.start);
         print_record(results, &record);
-        record.start = end_of(results, chunk, record.start);
+        record.start = record.end;
     }
     size_t first = end;
     for (uint64_t count = 0; count < results->before && first > record.start; count++)
         first = chunk_record_start(chunk, results->selection, first - 1);
     source->is_in_group &= first == record.start;
-    for (record.start = first; record.start < end; record.start = end_of(results, chunk, record.start)) {
+    for (record.start = first; record.start < end; record.start = record.end) {
+        record.end = end_of(results, chunk, record.start);
         if (source->context.count == results->before) {
             kept_drop_first(&source->context);
             source->is_in_group = false;
@@ -215,22 +234,35 @@ static void pass_over(struct results *results, struct source *source, struct chu
 static size_t print_span(struct results *results, struct source *source, struct chunk *chunk, const struct span *span,
                          uint64_t count)
 {
-    struct record record = {source, chunk, span->start, true};
+    struct record record = {source, chunk, .start = span->start, .is_selected = true};
 
     if (results->kind == RESULTS_RECORDS && count == span->records && !results->has_context && !results->has_colour &&
         !results->has_numbers && !results->selection->is_of_entries && !source->shows_name && source->merged == NULL) {
         out_write(&std_out, chunk->text.chars + span->start, span->end - span->start);
         return span->end;
     }
-    for (; count > 0; count--, record.start = end_of(results, chunk, record.start))
+    /* It takes time to find where joined lines end, and only a merge needs to know that within a span. */
+    if (chunk->joins_lines && count == span->records && (source->merged == NULL || count == 1)) {
+        record.end = span->end;
         print_record(results, &record);
+        return span->end;
+    }
+    for (; count > 0; count--, record.start = record.end) {
+        record.end = end_of(results, chunk, record.start);
+        print_record(results, &record);
+    }
     return record.start;
+}
+
+static bool prints_records(const struct results *results, const struct source *source)
+{
+    return results->kind <= RESULTS_MATCHES && source->counting == COUNTING_NOTHING;
 }
 
 void results_add(struct results *results, struct source *source, struct chunk *chunk)
 {
     const struct span *spans = (const void *)chunk->spans.bytes;
-    const bool prints = results->kind <= RESULTS_MATCHES && source->counting == COUNTING_NOTHING;
+    const bool prints = prints_records(results, source);
     size_t done = chunk->start;
 
     results->counted = chunk->start;
@@ -253,8 +285,32 @@ void results_add(struct results *results, struct source *source, struct chunk *c
         count_lines(results, source, chunk, chunk->end);
 }
 
+bool results_select(const struct results *results, struct source *source)
+{
+    if (source->unwanted > 0) {
+        source->unwanted--;
+        return false;
+    }
+    if (source->selected >= results->selected_max)
+        return false;
+    source->selected++;
+    return prints_records(results, source);
+}
+
+void results_add_lines(struct results *results, struct source *source, struct chunk *lines, bool prints)
+{
+    results->counted = lines->start;
+    if (prints)
+        print_record(results, &(struct record){source, lines, lines->start, lines->end, true});
+    count_lines(results, source, lines, lines->end);
+}
+
 void results_drop_context(struct source *source)
 {
+    for (size_t i = 0; i < source->open.text.length; i++)
+        source->lines += source->open.text.chars[i] == '\n';
+    buffer_free(&source->open.text);
+    source->open = (struct open_record){};
     buffer_free(&source->context.bytes);
     source->context = (struct kept){0};
     source->context_owed = 0;

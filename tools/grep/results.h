@@ -23,6 +23,15 @@ struct kept_record {
 /* The first record. The queue must not be empty. */
 struct kept_record kept_first(const struct kept *kept);
 
+/* With --records, the last record so far. open_record.h keeps it. */
+struct open_record {
+    enum { RECORD_NONE, RECORD_UNDECIDED, RECORD_PRINTED, RECORD_DROPPED } state;
+    uint64_t time_ns;
+    size_t bytes;
+    struct buffer text;    /* its lines that are neither printed nor dropped yet */
+    size_t searched_bytes; /* of that text, without a match */
+};
+
 /* What grep knows about a file: here a topic, or one partition. */
 struct source {
     struct entry_printer printer;
@@ -39,6 +48,7 @@ struct source {
     struct kept context;   /* the last records that were not printed */
     uint64_t taken;        /* merged results so far, of all pieces */
     struct kept *merged;   /* if set, it gets each selected record with its context, instead of standard output */
+    struct open_record open;
 };
 
 /* Zero-initialize it, and set the first part. */
@@ -60,6 +70,15 @@ struct results {
 
 /* Call it for each chunk of the source, in order. */
 void results_add(struct results *results, struct source *source, struct chunk *chunk);
+
+/* The time by which a merge sorts the record at `place`. */
+uint64_t results_time_ns(const struct source *source, const struct chunk *chunk, size_t place);
+
+/* Counts a selected record that is in no chunk's spans. Returns whether it is to be printed. */
+bool results_select(const struct results *results, struct source *source);
+
+/* Takes the place of results_add() for a text that is one record, or a part of one. */
+void results_add_lines(struct results *results, struct source *source, struct chunk *lines, bool prints);
 
 /* Call it if the next record does not follow the last one. */
 void results_drop_context(struct source *source);

@@ -2,6 +2,8 @@
 
 #include <sys/param.h>
 
+#include "tools/grep/open_record.h"
+
 #define STREAM_ENTRIES_MIN 256 /* for fewer, one read of entries is cheaper than the seeks in the stream */
 
 /* One call of search_range(). */
@@ -33,7 +35,10 @@ static void finish_chunk(struct pass *pass, struct chunk *chunk)
 {
     if (is_over(pass))
         return;
-    results_add(&pass->search->results, pass->source, chunk);
+    if (chunk->may_go_on)
+        open_record_add(&pass->search->results, pass->source, chunk);
+    else
+        results_add(&pass->search->results, pass->source, chunk);
     if (chunk->fault != CHUNK_SOUND)
         pass->status = report_fault(pass, chunk->fault);
 }
@@ -44,12 +49,22 @@ static void finish_chunks(struct pass *pass)
         finish_chunk(pass, chunk);
 }
 
+/* `end` is open_record_flush() or open_record_close(). */
+static void finish_record(struct pass *pass, enum chunk_fault (*end)(struct results *, struct source *))
+{
+    const enum chunk_fault fault = is_over(pass) ? CHUNK_SOUND : end(&pass->search->results, pass->source);
+
+    if (fault != CHUNK_SOUND)
+        pass->status = report_fault(pass, fault);
+}
+
 static struct chunk *vacant_chunk(struct pass *pass)
 {
     if (pool_vacant(&pass->search->pool) == NULL)
         finish_chunk(pass, pool_take(&pass->search->pool));
     struct chunk *chunk = pool_vacant(&pass->search->pool);
     chunk->needs_no_spans = pass->source->counting == COUNTING_LINES;
+    chunk->may_go_on = pass->search->selection.joins_lines && !chunk->needs_no_spans;
     return chunk;
 }
 
@@ -137,9 +152,12 @@ static bool add_entries(struct pass *pass, uint64_t to)
 
     if (is_over(pass))
         return false;
-    if (replay_try_read(pass->replay, to, UINT64_MAX, &(struct walrus_error){0}) != WALRUS_OK) {
+    const enum walrus_code code = replay_try_read(pass->replay, to, UINT64_MAX, &(struct walrus_error){0});
+    if (code != WALRUS_OK) {
         /* The lines before a failure are printed before its message, and no failure after the last result counts. */
         finish_chunks(pass);
+        if (code == WALRUS_E_DAMAGED || code == WALRUS_E_RANGE) /* the lines after a gap belong to another record */
+            finish_record(pass, open_record_close);
         if (!is_over(pass))
             pass->status = replay_read(pass->replay, to, UINT64_MAX);
     }
@@ -162,6 +180,7 @@ static bool add_entries(struct pass *pass, uint64_t to)
 static void skip_lines(struct pass *pass, struct buffer *text)
 {
     finish_chunks(pass);
+    finish_record(pass, open_record_close);
     results_drop_context(pass->source);
     for (size_t i = 0; pass->search->results.has_numbers && i < text->length; i++)
         pass->source->lines += text->chars[i] == '\n';
@@ -184,6 +203,8 @@ static void add_gzip(struct pass *pass, uint64_t to)
             pool_add(&pass->search->pool);
     }
     finish_chunks(pass);
+    if (!pass->replay->is_held_up)
+        finish_record(pass, open_record_flush);
     const int status = gzip_end(gzip, pass->replay);
     /* A follower goes on from the position after an outage. */
     if (is_over(pass) || !gzip->is_followed)
@@ -207,5 +228,8 @@ int search_range(struct search *search, struct source *source, struct replay *re
             add_stream(&pass, to);
     } while (add_entries(&pass, to) && --reads_max > 0);
     finish_chunks(&pass);
+    const bool has_more = replay->position.sequence < to && (reads_max == 0 || replay->is_held_up);
+    if (!has_more)
+        finish_record(&pass, open_record_flush);
     return pass.status;
 }
