@@ -306,11 +306,11 @@ bool metadata_letter_group(struct walrus_slice metadata, char group[WALRUS_NAME_
 constexpr size_t REDRIVE_VALUE_BYTES = WALRUS_NAME_COMPONENT_MAX + WALRUS_NAME_MAX + 32;
 
 /* Adds WALRUS_ORIGIN, unless the letter does not say where it is from, or `marker` would exceed `most_bytes`. */
-static void add_origin(struct walrus_slice letter, uint64_t failed_ns, uint8_t *marker, size_t most_bytes,
-                       size_t *marker_bytes)
+static void add_origin(struct walrus_slice letter, uint8_t *marker, size_t most_bytes, size_t *marker_bytes)
 {
     struct walrus_slice topic = NO_METADATA;
     struct walrus_slice sequence = NO_METADATA;
+    struct walrus_slice time = NO_METADATA;
     struct walrus_field field;
     char value[REDRIVE_VALUE_BYTES];
     while (metadata_next(&letter, &field)) {
@@ -318,11 +318,14 @@ static void add_origin(struct walrus_slice letter, uint64_t failed_ns, uint8_t *
             topic = field.value;
         else if (is_header(&field, "walrus.sequence"))
             sequence = field.value;
+        else if (is_header(&field, WALRUS_APPENDED))
+            time = field.value;
     }
-    if (topic.length == 0 || sequence.length == 0)
+    if (topic.length == 0 || sequence.length == 0 || time.length == 0)
         return;
-    const int length = snprintf(value, sizeof value, "%.*s/%.*s/%" PRIu64, (int)topic.length, (const char *)topic.data,
-                                (int)sequence.length, (const char *)sequence.data, failed_ns);
+    const int length =
+        snprintf(value, sizeof value, "%.*s/%.*s/%.*s", (int)topic.length, (const char *)topic.data,
+                 (int)sequence.length, (const char *)sequence.data, (int)time.length, (const char *)time.data);
     field = text_header(WALRUS_ORIGIN, value, (size_t)length);
     if ((size_t)length < sizeof value)
         (void)metadata_add(marker, most_bytes, marker_bytes, &field);
@@ -341,9 +344,8 @@ size_t metadata_of_redriven(struct walrus_slice letter, const struct dead_letter
     size_t own_bytes = copy_own_fields(letter, false, buffer);
     if (marker_bytes + own_bytes > WALRUS_METADATA_MAX)
         return 0;
-    if (origin->failed_ns != 0)
-        add_origin(letter, origin->failed_ns, marker, min_u64(sizeof marker, WALRUS_METADATA_MAX - own_bytes),
-                   &marker_bytes);
+    if (origin->names_origin)
+        add_origin(letter, marker, min_u64(sizeof marker, WALRUS_METADATA_MAX - own_bytes), &marker_bytes);
     memmove(buffer + marker_bytes, buffer, own_bytes);
     memcpy(buffer, marker, marker_bytes);
     return marker_bytes + own_bytes;

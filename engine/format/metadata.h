@@ -74,7 +74,7 @@ struct dead_letter_origin {
     uint32_t deliveries;
     const char *reason;
     uint64_t time_ns;      /* of a redrive */
-    uint64_t failed_ns;    /* of the letter that a redrive takes; 0 before level 9, which adds no WALRUS_ORIGIN */
+    bool names_origin;     /* a redrive adds WALRUS_ORIGIN, which it does from level 9 on */
     const char *detail;    /* NULL or "": none */
     bool keeps_old_detail; /* for a replica before level 4, to which walrus.detail means nothing */
 };

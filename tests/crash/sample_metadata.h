@@ -56,7 +56,7 @@ static inline struct walrus_slice sample_metadata(struct walrus_slice payload, u
     return (struct walrus_slice){buffer, length};
 }
 
-/* Whether the entry has its payload's metadata, followed by nothing or by the five headers of a dead letter. */
+/* Whether the entry has its payload's metadata, followed by nothing or by the six headers of a dead letter. */
 static inline bool sample_metadata_matches(const struct walrus_entry *entry)
 {
     uint8_t buffer[SAMPLE_METADATA_BYTES];
@@ -71,7 +71,7 @@ static inline bool sample_metadata_matches(const struct walrus_entry *entry)
         if (field.name.length < 7 || memcmp(field.name.data, "walrus.", 7) != 0)
             return false;
     }
-    return found.length == 0 && (added == 0 || added == 5);
+    return found.length == 0 && (added == 0 || added == 6);
 }
 
 /* A list for `count` entries, followed by a buffer for each. End it with free(). */

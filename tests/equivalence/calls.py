@@ -53,9 +53,10 @@ def read_to_end(descriptor):
 
 
 def without_times(lines):
-    """Lines of JSON, without what no two logs share: some members, the id in a first call, the time in an origin."""
+    """Lines of JSON, without what no two logs share: some members, the id in a first call, the time of a job."""
     lines = re.sub(r'("walrus.first-call","value":"\d+)@\d+', r"\1", os.fsdecode(lines))
     lines = re.sub(r'("walrus.origin","value":"[^"]+/\d+)/\d+"', r'\1"', lines)
+    lines = re.sub(r'("walrus.appended","value":")\d+', r"\1", lines)
     return [{key: value for key, value in json.loads(line).items()
              if key not in ("id", "time") and not key.endswith("_ns")} for line in lines.split("\n") if line]
 
@@ -206,7 +207,7 @@ class Calls:
             return [[line.get(member) for member in members] for line in without_times(done.stdout)]
         if "--json" in words:
             return brief(json.dumps(without_times(done.stdout)).encode())
-        return brief(order(done.stdout))
+        return brief(order(re.sub(rb"(walrus.appended=|walrus.origin=[^,]+/)\d+", rb"\1", done.stdout)))
 
     def run_program(self, name, words, text="", order=bytes, members=None):
         """Goes through a descriptor, because the user may not be able to reach the build directory."""

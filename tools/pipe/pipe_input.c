@@ -5,15 +5,17 @@
 #include "service/base/array.h"
 
 /* Takes the topics out of the set. */
-static enum walrus_code add_parts(struct pipe_input *input, struct topic_set *set, bool is_rotated, const char *group,
-                                  struct walrus_error *error)
+static enum walrus_code add_parts(struct pipe_input *input, struct topic_set *set, const struct walrus_name_holder *row,
+                                  const char *group, struct walrus_error *error)
 {
+    const bool is_rotated = !row->is_current;
     enum walrus_code code = WALRUS_OK;
 
     for (uint32_t i = 0; code == WALRUS_OK && i < set->found.count; i++) {
         if ((code = topic_set_read(set, i, error)) != WALRUS_OK || set->topics[i] == nullptr)
             continue;
         struct input_part part = {.topic = set->topics[i], .index = i, .is_rotated = is_rotated};
+        part.named_ns = row->is_deleted ? UINT64_MAX : row->named_ns;
         part.has_cursor =
             service_cursor_find(part.topic, group, &(struct service_cursor_report){}, nullptr) != WALRUS_E_NOT_FOUND;
         if ((is_rotated && !part.has_cursor) || (code = service_topic_info(part.topic, &part.info, error)) != WALRUS_OK)
@@ -43,7 +45,7 @@ enum walrus_code pipe_input_open(struct pipe_input *input, const struct pipe_sta
             code = WALRUS_OK;
         }
         if (code == WALRUS_OK)
-            code = add_parts(input, &set, is_rotated, stage->options.group, error);
+            code = add_parts(input, &set, name_list_row(*list, i), stage->options.group, error);
         topic_set_close(&set);
     }
     return code;

@@ -10,6 +10,7 @@ struct input_part {
     struct service_topic *topic;
     uint32_t index;
     struct walrus_topic_info info;
+    uint64_t named_ns; /* since then it has had its present name */
     bool is_rotated;
     bool has_cursor; /* of the pipe's group */
 };

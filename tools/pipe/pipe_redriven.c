@@ -16,18 +16,19 @@
 #include "tools/pipe/pipe_topics.h"
 #include "tools/queue/waiting_letters.h"
 
-enum copy_fate : uint8_t {
-    COPY_UNDECIDED, /* it has no WALRUS_ORIGIN, and its letter is gone */
-    COPY_RUNS,
-    COPY_IS_REPEAT,     /* its original runs, or was replaced */
-    COPY_WAS_CANCELLED, /* when the pipe last started over */
+/* Of a letter or a copy. */
+enum fate : uint8_t {
+    FATE_UNDECIDED, /* it does not have the time of its original, and nothing else identifies that */
+    FATE_RUNS,
+    FATE_IS_REPEAT,     /* its original runs, or was replaced */
+    FATE_WAS_CANCELLED, /* a copy, when the pipe last started over */
 };
 
 struct copy {
     const struct input_part *part;
     uint64_t sequence;
     uint64_t time_ns;
-    enum copy_fate fate;
+    enum fate fate;
 };
 
 struct search {
@@ -40,13 +41,16 @@ struct search {
     struct copy *copies;           /* by part, and then by sequence */
     size_t copy_count, copy_capacity;
     bool has_every_original;
+    char undecided_topic[WALRUS_NAME_MAX + 1]; /* empty if no waiting letter is undecided */
+    uint64_t undecided_letter;
 };
 
 /* Where a line was when it failed. */
 struct origin {
     char *topic; /* its name at that time */
     uint64_t sequence;
-    uint64_t failed_ns;
+    uint64_t appended_ns; /* 0: the letter is from before level 9, or had no room for it */
+    uint64_t failed_ns;   /* needed only without `appended_ns` */
 };
 
 /* ---- reading ---- */
@@ -119,53 +123,63 @@ static bool may_come_from(const struct walrus_entry *later, const struct walrus_
 /* ---- letters ---- */
 
 /*
- * Sets *is_repeat if `later` stands for a line that runs anyway, or that the stage before has taken back.
- *
- * A split makes a topic partition 0, and a rotation renames it. So of the parts with the right index that existed when
- * the line failed, the newest had the input's name, and the others had rotated names.
+ * The fate of a letter or a copy if `entry` of `part` has its sequence and its bytes. A rotation may have such an entry
+ * by chance. Without the time of the original, a topic proves something only if it has kept its name since the failure.
  */
+static enum fate judge_equal_line(const struct origin *origin, const struct input_part *part,
+                                  const struct walrus_entry *entry)
+{
+    if (origin->appended_ns != 0)
+        return entry->time_ns == origin->appended_ns ? FATE_IS_REPEAT : FATE_RUNS;
+    if (entry->time_ns > origin->failed_ns)
+        return FATE_RUNS;
+    if (part->named_ns > origin->failed_ns)
+        return FATE_UNDECIDED;
+    return strcmp(service_topic_name(part->topic), origin->topic) == 0 ? FATE_IS_REPEAT : FATE_RUNS;
+}
+
+/* `later` is a repeat if it stands for a line that runs anyway, or that the stage before has taken back. */
 static enum walrus_code judge_origin(const struct search *search, const struct walrus_entry *later,
-                                     const struct origin *origin, bool *is_repeat, struct walrus_error *error)
+                                     const struct origin *origin, enum fate *fate, struct walrus_error *error)
 {
     const struct pipe_input *input = search->input;
-    const char *name = input->queue.name;
+    const uint64_t existed_ns = origin->appended_ns != 0 ? origin->appended_ns : origin->failed_ns;
+    const bool was_replaced =
+        existed_ns < search->replaced_ns && waiting_letters_is_origin(&input->queue, origin->topic);
     struct walrus_entries original = {};
-    size_t length = strlen(origin->topic);
     uint32_t index = 0;
-    bool is_freed = false;
     enum walrus_code code = WALRUS_OK;
 
-    const bool is_from_input = waiting_letters_is_origin(&input->queue, origin->topic);
-    *is_repeat = is_from_input && origin->failed_ns < search->replaced_ns;
-    if (!is_from_input || *is_repeat)
-        return WALRUS_OK;
-    if (strcmp(origin->topic, name) != 0 && !partitions_parse_name(origin->topic, &length, &index))
-        length = strlen(origin->topic);
-    const bool had_name = length == strlen(name) && strncmp(origin->topic, name, length) == 0;
-    for (size_t i = 0; code == WALRUS_OK && i < input->part_count; i++) {
+    /* A split makes a topic partition 0. */
+    if (strcmp(origin->topic, input->queue.name) == 0 || !partitions_parse_name(origin->topic, &(size_t){0}, &index))
+        index = 0;
+    *fate = was_replaced ? FATE_IS_REPEAT : FATE_RUNS;
+    for (size_t i = 0; code == WALRUS_OK && *fate != FATE_IS_REPEAT && i < input->part_count; i++) {
         const struct input_part *part = &input->parts[i];
 
-        if (part->index != index || part->info.created_ns > origin->failed_ns || (!had_name && !part->is_rotated))
+        if (part->index != index || (code = read_entry(part->topic, origin->sequence, &original, error)) != WALRUS_OK ||
+            original.count == 0 || !may_come_from(later, original.items))
             continue;
-        code = read_entry(part->topic, origin->sequence, &original, error);
-        *is_repeat |= original.count > 0 && may_come_from(later, original.items);
-        is_freed = had_name && origin->sequence < part->info.first_sequence;
+        const enum fate by_part = judge_equal_line(origin, part, original.items);
+        if (by_part != FATE_RUNS)
+            *fate = by_part;
     }
-    *is_repeat &= !is_freed;
     walrus_entries_free(&original);
     return code;
 }
 
-static enum walrus_code judge_letter(const struct search *search, const struct walrus_entry *letter, bool *is_repeat,
+static enum walrus_code judge_letter(const struct search *search, const struct walrus_entry *letter, enum fate *fate,
                                      struct walrus_error *error)
 {
     char topic[HEADER_TEXT_BYTES];
     char number[HEADER_TEXT_BYTES];
     struct origin origin = {.topic = header_text(letter, "walrus.topic", topic), .failed_ns = letter->time_ns};
 
-    *is_repeat = false;
+    *fate = FATE_RUNS;
+    if (!cli_parse_u64(header_text(letter, WALRUS_APPENDED, number), &origin.appended_ns))
+        origin.appended_ns = 0;
     return cli_parse_u64(header_text(letter, "walrus.sequence", number), &origin.sequence)
-               ? judge_origin(search, letter, &origin, is_repeat, error)
+               ? judge_origin(search, letter, &origin, fate, error)
                : WALRUS_OK;
 }
 
@@ -199,24 +213,47 @@ static enum walrus_code cancel_runs(struct service_topic *topic, const char *gro
     return code;
 }
 
+/* Adds the repeats to `runs`, and notes the last letter that is undecided. */
+static enum walrus_code judge_letters(struct search *search, struct service_topic *topic, const uint64_t *sequences,
+                                      size_t count, struct buffer *runs, struct walrus_error *error)
+{
+    struct walrus_entries letter = {};
+    enum walrus_code code = WALRUS_OK;
+
+    for (size_t i = 0; code == WALRUS_OK && i < count; i++) {
+        enum fate fate = FATE_RUNS;
+
+        if ((code = read_entry(topic, sequences[i], &letter, error)) == WALRUS_OK && letter.count > 0)
+            code = judge_letter(search, letter.items, &fate, error);
+        if (fate == FATE_IS_REPEAT)
+            add_to_runs(runs, sequences[i]);
+        if (fate == FATE_UNDECIDED) {
+            (void)snprintf(search->undecided_topic, sizeof search->undecided_topic, "%s", service_topic_name(topic));
+            search->undecided_letter = sequences[i];
+        }
+    }
+    walrus_entries_free(&letter);
+    return code;
+}
+
+static enum walrus_code check_letters(struct service_topic *topic, const uint64_t *sequences, size_t count,
+                                      void *search, struct walrus_error *error)
+{
+    struct buffer runs = {};
+    const enum walrus_code code = judge_letters(search, topic, sequences, count, &runs, error);
+
+    buffer_free(&runs);
+    return code;
+}
+
 static enum walrus_code cancel_letters(struct service_topic *topic, const uint64_t *sequences, size_t count,
                                        void *context, struct walrus_error *error)
 {
     struct search *search = context;
-    struct walrus_entries letter = {};
     struct buffer runs = {};
     uint64_t cancelled = 0;
-    enum walrus_code code = WALRUS_OK;
+    enum walrus_code code = judge_letters(search, topic, sequences, count, &runs, error);
 
-    for (size_t i = 0; code == WALRUS_OK && i < count; i++) {
-        bool is_repeat = false;
-
-        if ((code = read_entry(topic, sequences[i], &letter, error)) == WALRUS_OK && letter.count > 0)
-            code = judge_letter(search, letter.items, &is_repeat, error);
-        if (is_repeat)
-            add_to_runs(&runs, sequences[i]);
-    }
-    walrus_entries_free(&letter);
     if (code == WALRUS_OK)
         code = cancel_runs(topic, "default", &runs, &cancelled, error);
     buffer_free(&runs);
@@ -241,13 +278,12 @@ static bool cut_number(char *text, uint64_t *number)
 
 /* `place` is TOPIC/SEQUENCE. Leaves *fate alone if that is not the letter of this copy any more. */
 static enum walrus_code judge_by_letter(const struct search *search, const struct walrus_entry *copy, char *place,
-                                        enum copy_fate *fate, struct walrus_error *error)
+                                        enum fate *fate, struct walrus_error *error)
 {
     struct service_topic *topic = nullptr;
     struct walrus_entries letter = {};
     char group[HEADER_TEXT_BYTES];
     uint64_t sequence = 0;
-    bool is_repeat = false;
 
     if (!cut_number(place, &sequence))
         return WALRUS_OK;
@@ -255,9 +291,8 @@ static enum walrus_code judge_by_letter(const struct search *search, const struc
     if (code == WALRUS_OK)
         code = read_entry(topic, sequence, &letter, error);
     if (code == WALRUS_OK && letter.count > 0 && may_come_from(copy, letter.items) &&
-        strcmp(header_text(letter.items, "walrus.group", group), search->group) == 0 &&
-        (code = judge_letter(search, letter.items, &is_repeat, error)) == WALRUS_OK)
-        *fate = is_repeat ? COPY_IS_REPEAT : COPY_RUNS;
+        strcmp(header_text(letter.items, "walrus.group", group), search->group) == 0)
+        code = judge_letter(search, letter.items, fate, error);
     walrus_entries_free(&letter);
     service_topic_close(topic);
     const bool is_gone = code == WALRUS_E_NOT_FOUND || code == WALRUS_E_NOT_TOPIC || code == WALRUS_E_DELETED;
@@ -265,17 +300,14 @@ static enum walrus_code judge_by_letter(const struct search *search, const struc
 }
 
 static enum walrus_code judge_copy(const struct search *search, const struct walrus_entry *copy, char *letter_place,
-                                   enum copy_fate *fate, struct walrus_error *error)
+                                   enum fate *fate, struct walrus_error *error)
 {
     char text[HEADER_TEXT_BYTES];
     struct origin origin = {.topic = header_text(copy, WALRUS_ORIGIN, text)};
-    bool is_repeat = false;
 
-    if (!cut_number(text, &origin.failed_ns) || !cut_number(text, &origin.sequence))
+    if (!cut_number(text, &origin.appended_ns) || !cut_number(text, &origin.sequence))
         return judge_by_letter(search, copy, letter_place, fate, error);
-    const enum walrus_code code = judge_origin(search, copy, &origin, &is_repeat, error);
-    *fate = is_repeat ? COPY_IS_REPEAT : COPY_RUNS;
-    return code;
+    return judge_origin(search, copy, &origin, fate, error);
 }
 
 static enum walrus_code note_copy(const struct walrus_entry *entry, void *context, struct walrus_error *error)
@@ -293,8 +325,8 @@ static enum walrus_code note_copy(const struct walrus_entry *entry, void *contex
     struct copy *copy = &search->copies[search->copy_count++];
     *copy = (struct copy){search->part, entry->sequence, entry->time_ns};
     const enum walrus_code code = judge_copy(search, entry, value + group_bytes + 1, &copy->fate, error);
-    if (copy->fate == COPY_UNDECIDED && search->has_every_original)
-        copy->fate = COPY_IS_REPEAT;
+    if (copy->fate == FATE_UNDECIDED && search->has_every_original)
+        copy->fate = FATE_IS_REPEAT;
     return code;
 }
 
@@ -328,7 +360,7 @@ static bool has_every_original(const struct search *search)
 
 static bool is_cancelled(const struct copy *copy)
 {
-    return copy->fate == COPY_IS_REPEAT || copy->fate == COPY_WAS_CANCELLED;
+    return copy->fate == FATE_IS_REPEAT || copy->fate == FATE_WAS_CANCELLED;
 }
 
 /* The time tells the copy from another entry that has got its sequence after a power cut. */
@@ -353,7 +385,7 @@ static enum walrus_code read_list(const struct search *search, struct pipe_value
             struct copy *copy = part->info.id == topic_id ? find_copy(search, part, sequence) : nullptr;
 
             if (copy != nullptr && copy->time_ns == time_ns)
-                copy->fate = COPY_WAS_CANCELLED;
+                copy->fate = FATE_WAS_CANCELLED;
         }
     }
     buffer_free(&text);
@@ -394,7 +426,7 @@ static enum walrus_code find_copies(struct search *search, struct pipe_value *li
 static const struct copy *find_undecided(const struct search *search)
 {
     for (size_t i = 0; i < search->copy_count; i++) {
-        if (search->copies[i].fate == COPY_UNDECIDED)
+        if (search->copies[i].fate == FATE_UNDECIDED)
             return &search->copies[i];
     }
     return nullptr;
@@ -422,19 +454,25 @@ static enum walrus_code cancel_copies(struct search *search, struct walrus_error
 
 /* ---- both ---- */
 
+static enum walrus_code visit_letters(struct search *search, waiting_letters_visitor *visit, struct walrus_error *error)
+{
+    const struct queue_options *options = &search->stage->options.source.options;
+    const char *named = queue_options_have(options, GROUP_DEAD_LETTER) ? options->rules.queue.dead_letter : nullptr;
+
+    return waiting_letters_visit(search->log, &search->input->queue, named, visit, search, error);
+}
+
 /* The letters come first, so that a redrive at the same time either finds none or leaves a copy that is found. */
 enum walrus_code pipe_redriven_cancel(struct pipe_stage *stage, const struct pipe_input *input, uint64_t replaced_ns,
                                       struct walrus_error *error)
 {
-    const struct queue_options *options = &stage->options.source.options;
-    const char *named = queue_options_have(options, GROUP_DEAD_LETTER) ? options->rules.queue.dead_letter : nullptr;
     struct search search = {stage, intake_log(stage->intake), stage->options.group, input, replaced_ns};
+    enum walrus_code code = visit_letters(&search, cancel_letters, error);
 
-    enum walrus_code code = waiting_letters_visit(search.log, &input->queue, named, cancel_letters, &search, error);
     if (code == WALRUS_OK)
         code = cancel_copies(&search, error);
-    if (code == WALRUS_OK && find_undecided(&search) != nullptr)
-        cli_note(stage->options.cli, "a line that an older version has redriven may get two results");
+    if (code == WALRUS_OK && (find_undecided(&search) != nullptr || search.undecided_topic[0] != '\0'))
+        cli_note(stage->options.cli, "a line that has failed under an older version may get two results");
     free(search.copies);
     return code;
 }
@@ -444,15 +482,24 @@ enum walrus_code pipe_redriven_check(struct pipe_stage *stage, const struct pipe
 {
     struct search search = {stage, intake_log(stage->intake), stage->options.group, input, replaced_ns};
     struct pipe_value list = {};
-    const enum walrus_code code = find_copies(&search, &list, error);
-    const struct copy *copy = code == WALRUS_OK ? find_undecided(&search) : nullptr;
+    enum walrus_code code = visit_letters(&search, check_letters, error);
 
+    if (code == WALRUS_OK)
+        code = find_copies(&search, &list, error);
+    const struct copy *copy = code == WALRUS_OK ? find_undecided(&search) : nullptr;
     if (copy != nullptr)
         stage->refusal = cli_error(stage->options.cli, CLI_DATA,
                                    "--redo cannot tell whether entry %" PRIu64 " of '%s' repeats an earlier line, "
-                                   "because an older version has redriven it and its dead letter is gone; to run it "
-                                   "anyway, remove the output and any state, and run `walrus group rm %s`",
+                                   "because it has failed under an older version; to run it anyway, remove the output "
+                                   "and any state, and run `walrus group rm %s`",
                                    copy->sequence, service_topic_name(copy->part->topic), SHELL_OPERAND(search.group));
+    else if (code == WALRUS_OK && search.undecided_topic[0] != '\0')
+        stage->refusal = cli_error(stage->options.cli, CLI_DATA,
+                                   "--redo cannot tell whether dead letter %" PRIu64 " of '%s' repeats a line that "
+                                   "would run again, because it has failed under an older version; if it does, run "
+                                   "`walrus job cancel %s %" PRIu64 "`",
+                                   search.undecided_letter, search.undecided_topic,
+                                   SHELL_OPERAND(search.undecided_topic), search.undecided_letter);
     pipe_value_free(&list);
     free(search.copies);
     return code;

@@ -8,8 +8,9 @@
  * - whose original is still in the input, or
  * - whose original was in an input that the stage before has replaced.
  *
- * A letter and a copy both name their original. A copy from before level 9 names only its letter, so its original is
- * unknown once the letter is gone, unless the input has lost nothing.
+ * A letter and a copy both name their original by its topic, sequence and time. A letter from before level 9 lacks the
+ * time, so an equal line in a topic that was renamed since may or may not be its original. Its copy names only the
+ * letter, so the original is also unknown once that is gone, unless the input has lost nothing.
  *
  * A cancelled copy must stay cancelled when its original is freed, because the original may have had another letter
  * since. So the value GROUP.redone (pipe_value.h) lists those copies, each as a line "TOPIC_ID SEQUENCE TIME".
@@ -27,7 +28,7 @@
 [[nodiscard]] enum walrus_code pipe_redriven_cancel(struct pipe_stage *stage, const struct pipe_input *input,
                                                     uint64_t replaced_ns, struct walrus_error *error);
 
-/* Takes the same arguments, and changes nothing. Sets stage->refusal if the original of a copy is unknown. */
+/* Takes the same arguments, and changes nothing. Sets stage->refusal if an original is unknown. */
 [[nodiscard]] enum walrus_code pipe_redriven_check(struct pipe_stage *stage, const struct pipe_input *input,
                                                    uint64_t replaced_ns, struct walrus_error *error);
 

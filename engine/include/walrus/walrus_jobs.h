@@ -113,8 +113,14 @@ enum walrus_code walrus_cursor_snooze(struct walrus_cursor *cursor, uint64_t seq
 #define WALRUS_REDRIVE "walrus.redrive"
 
 /*
- * Its second header, if there is room, which cursors leave out too. The value is TOPIC/SEQUENCE/TIME: where the job was
- * when it failed, and the time of its dead letter in nanoseconds.
+ * A header of a dead letter, if there is room: when the job was appended, in nanoseconds. A rotation changes the name
+ * of the job's topic, so only this time tells the job from one with the same sequence in another topic.
+ */
+#define WALRUS_APPENDED "walrus.appended"
+
+/*
+ * The second header of a redriven job, if there is room, which cursors leave out too. The value is TOPIC/SEQUENCE/TIME:
+ * where the job was when it failed, and its letter's WALRUS_APPENDED.
  */
 #define WALRUS_ORIGIN "walrus.origin"
 

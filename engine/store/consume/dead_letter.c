@@ -40,6 +40,7 @@ struct move {
     struct queue_record records[MOVE_ENTRIES_MAX];
     size_t count;
     struct dead_letter_origin origin;
+    uint64_t appended_ns; /* of the entry that `origin` describes */
     bool announced;
     uint64_t place;
 };
@@ -118,6 +119,14 @@ static size_t name_first_call(const struct move *move, const struct walrus_topic
     return has_caller(of_job, move->origin.group) ? add_header(letter, length, WALRUS_FIRST_CALL, value) : length;
 }
 
+/* Gives a letter the header WALRUS_APPENDED, and returns its new length. */
+static size_t note_appended(const struct move *move, uint8_t *letter, size_t length)
+{
+    char value[sizeof "18446744073709551615"];
+    (void)snprintf(value, sizeof(value), "%" PRIu64, move->appended_ns);
+    return add_header(letter, drop_header(letter, length, WALRUS_APPENDED), WALRUS_APPENDED, value);
+}
+
 /* `buffer` has WALRUS_METADATA_BUFFER_BYTES. `*metadata` is the entry's, and becomes that of the copy. */
 static enum walrus_code label_letter(const struct move *move, struct walrus_topic *source,
                                      const struct letter_target *to, uint8_t *buffer, struct walrus_slice *metadata,
@@ -129,8 +138,10 @@ static enum walrus_code label_letter(const struct move *move, struct walrus_topi
     /* The caller gets the failure and leaves, so a command that runs on the letter must keep its output. */
     if (log_has_level(source->log, 7))
         metadata->length = drop_header(buffer, metadata->length, WALRUS_CALL);
-    if (log_has_level(source->log, 9))
+    if (log_has_level(source->log, 9)) {
         metadata->length = name_first_call(move, source, of_job, buffer, metadata->length);
+        metadata->length = note_appended(move, buffer, metadata->length);
+    }
     if (to->forward_to && !dead_letter_wrap(source, to->forward_to, buffer, &metadata->length))
         return error_set(error, WALRUS_E_TOO_LARGE, 0, "its metadata is too large");
     return WALRUS_OK;
@@ -154,18 +165,19 @@ static enum walrus_code label_redriven(const struct move *move, struct walrus_to
                                        struct walrus_error *error)
 {
     char group[WALRUS_NAME_COMPONENT_MAX + 1];
-    const bool names_origin = log_has_level(source->log, 9);
     const struct dead_letter_origin letter = {.topic = source->name,
                                               .group = group,
                                               .sequence = move->origin.sequence,
                                               .time_ns = stamp_time_ns(),
-                                              .failed_ns = names_origin ? move->origin.failed_ns : 0};
+                                              .names_origin = log_has_level(source->log, 9)};
     uint64_t due_ns = 0;
     if (!metadata_letter_group(*metadata, group))
         return error_set(error, WALRUS_E_INVALID, EINVAL, "it is no dead letter");
     *metadata = (struct walrus_slice){buffer, metadata_of_redriven(*metadata, &letter, buffer)};
     if (log_has_level(source->log, 8)) /* an operator wants the job to run */
         metadata->length = drop_header(buffer, metadata->length, WALRUS_EXPIRES);
+    if (letter.names_origin)
+        metadata->length = drop_header(buffer, metadata->length, WALRUS_APPENDED);
     if (log_has_level(source->log, 9) &&
         walrus_metadata_find(*metadata, WALRUS_FIELD_HEADER, WALRUS_FIRST_CALL, &(struct walrus_field){}))
         metadata->length = add_header(buffer, metadata->length, WALRUS_CALL, group);
@@ -193,7 +205,7 @@ static enum walrus_code label_copies(struct move *move, struct walrus_topic *sou
     for (size_t i = 0; i < move->count; i++) {
         metadata[i] = metadata_before(entries[i].data);
         move->origin.sequence = entries[i].sequence;
-        move->origin.failed_ns = entries[i].time_ns;
+        move->appended_ns = entries[i].time_ns;
         enum walrus_code code = to->kind == LETTER_GOES_BACK
                                     ? label_redriven(move, source, to, buffer, &metadata[i], error)
                                     : label_letter(move, source, to, buffer, &metadata[i], error);

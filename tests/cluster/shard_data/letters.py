@@ -91,7 +91,10 @@ class ThreeCopies(Letters):
         node = self.nodes[1]
         before = sorted(os.listdir(node.mount))
         self.await_letters(self.fail_jobs(7, "--entry-key", "k", "--header", "h=v"))
-        self.assertEqual(node.walrus("cat", "-f", r"%k %h\n", self.target).splitlines()[6],
+        letter = node.walrus("cat", "-f", r"%k %h\n", self.target).splitlines()[6]
+        fields, _, appended = letter.partition(",walrus.appended=")
+        self.assertTrue(appended.isdigit(), appended)
+        self.assertEqual(fields,
                          f"k h=v,walrus.topic={self.source},walrus.group=meta,walrus.sequence=6,walrus.deliveries=1,"
                          "walrus.reason=max-deliveries,walrus.detail=the worker answered nack")
         self.assertEqual(sorted(os.listdir(node.mount)), before)

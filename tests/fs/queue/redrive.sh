@@ -52,7 +52,9 @@ expect "the headers" "b trace=7 two" "$("$WALRUS" consume -g mail -n 1 -f '%k %h
 # ---- A job that fails again is an ordinary letter. A long reason is cut, and its rest is no answer.
 printf 'fail %05000d\n' 1 | "$WALRUS" consume -g mail --ack=manual jobs >/dev/null 2>&1
 origin=walrus.topic=jobs,walrus.group=mail,walrus.sequence=3,walrus.deliveries=1,walrus.reason=rejected
-expect "the second letter" "trace=7,$origin,walrus.detail=$(printf %01024d 0)" "$("$WALRUS" tail -n 1 --format %h failed)"
+appended=$("$WALRUS" tail -n 1 --json jobs | python3 -c 'import json; print(json.loads(input())["time_ns"])')
+expect "the second letter" "trace=7,$origin,walrus.detail=$(printf %01024d 0),walrus.appended=$appended" \
+    "$("$WALRUS" tail -n 1 --format %h failed)"
 
 # ---- A redriven job is due at once, whatever its header says.
 echo early | "$WALRUS" produce --delay 30d reminders

@@ -86,7 +86,7 @@ exec 5>&-
 echo poison | walrus produce --entry-key k --header trace=t1 work
 walrus consume --exec false --max-deliveries 2 --dead-letter failed work 2>/dev/null
 dead="k trace=t1,walrus.topic=work,walrus.group=default,walrus.sequence=0,walrus.deliveries=2,walrus.reason=max-deliveries"
-dead+=",walrus.detail=the command exited with code 1"
+dead+=",walrus.detail=the command exited with code 1,walrus.appended=$(walrus cat -f '%{walrus.appended}' failed)"
 expect "a dead letter" "$dead" "$(walrus cat -f '%k %h' failed)"
 walrus backup copy >/dev/null || fail "backup"
 expect "in a backup" "$dead" "$(walrus -D copy cat -f '%k %h' failed)"

@@ -31,7 +31,7 @@ said() { grep -qF -- "$1" said || fail "$in: wanted '$1', got: $(cat said)"; }
 is() { [ "$(w cat "$out" 2>/dev/null | xargs)" = "$1" ]; }
 has() { expect "$in: results" "$1" "$(w cat "$out" | xargs)"; }
 has_letters() { expect "$in: dead letters" "$1" "$(w cat "$dead" 2>/dev/null | xargs)"; }
-redrive() { w job redrive --all "$dead" >/dev/null 2>&1 || fail "$in: no redrive"; }
+redrive() { w job redrive "${@:---all}" "$dead" >/dev/null 2>&1 || fail "$in: no redrive"; }
 
 # ---- an outage makes no dead letters ----
 for way in --coprocess --each-line "--each-line -j 3"; do
@@ -164,6 +164,30 @@ w trim "$in" 1 >/dev/null
 echo false >fails
 piped 0 --coprocess --redo
 has "1 2 2 1"
+
+# That also holds once the original's topic is gone. The line has failed under the input's name, or under a rotated one.
+for way in {named,rotated}-{letter,copy}-{kept,gone}; do
+    fresh "$way" 2
+    piped 0 --coprocess --dead-letter "$dead"
+    mv "mnt/$in" "mnt/$in.2"
+    seq 2 >>"mnt/$in"
+    failed_in=$in
+    [[ $way = named-* ]] || { failed_in=$in.1 && mv "mnt/$in" "mnt/$in.1" && : >>"mnt/$in"; }
+    echo '[ $n = 1 ]' >fails
+    piped 0 --coprocess --dead-letter "$dead"
+    mv "mnt/$in.2" "mnt/$in.3"
+    mv "mnt/$failed_in" "mnt/$in.2"
+    : >>"mnt/$in"
+    [[ $way = named-* ]] || { mv "mnt/$in" "mnt/$in.1" && : >>"mnt/$in"; }
+    [[ $way = *-letter-* ]] || redrive --from "$failed_in" --to "$in"
+    [[ $way = *-kept ]] || mv "mnt/$in.2" "mnt/archive-$way"
+    echo false >fails
+    piped 0 --coprocess --redo
+    [[ $way != *-letter-gone ]] || redrive --from "$failed_in" --to "$in"
+    piped 0 --coprocess
+    expect "$in: letters that wait" "" "$(w job ls --json "$dead")"
+    has "$([[ $way = *-kept ]] && echo 1 2 1 2 || echo 1 2 1)"
+done
 
 # A letter whose original is gone stays.
 fresh freed 3

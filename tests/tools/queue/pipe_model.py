@@ -116,7 +116,7 @@ class Episode:
         return f"{topic}{self.number}"
 
     def may_lack_origins(self):
-        """A line that the last release has redriven needs its letter, or an input that is whole."""
+        """A line that has failed under the last release needs its letter, or an input that is whole."""
         return self.first_program != WALRUS and self.has_trimmed and self.has_removed_letters
 
     # ---- the steps ----
@@ -238,6 +238,20 @@ def redo_without_an_origin(released):
     expect(results("copied") == ["same", "same"], "the way that the refusal names has lost a line")
 
 
+def redo_after_a_rotation(released):
+    """A letter of the last release does not say which rotation has its original."""
+    pipe = ["--each-line", "--dead-letter", "unsure", "turned", "sure", "sh", "-c"]
+    run(released, "produce", "turned", input="good\nsame\n")
+    run(released, "pipe", *pipe, "! grep -q same")
+    run(WALRUS, "topic", "rename", "turned", "turned.1")
+    run(WALRUS, "produce", "turned", input="new\n")
+    done = subprocess.run([WALRUS, "pipe", "--redo", *pipe, "cat"], capture_output=True, text=True)
+    expect(done.returncode == 65 and "job cancel unsure 0" in done.stderr, done.stderr)
+    run(WALRUS, "job", "cancel", "unsure", 0)
+    run(WALRUS, "pipe", "--redo", *pipe, "cat")
+    expect(results("sure") == ["good", "same", "new"], "the way that the refusal names has lost a line")
+
+
 def main():
     print(f"WALRUS_TEST_SEED={SEED}", flush=True)
     random.seed(SEED)
@@ -254,6 +268,7 @@ def main():
             os.environ["WALRUS_DATA_DIR"] = str(cluster.leader().data)
         if first_program != WALRUS:
             redo_without_an_origin(first_program)
+            redo_after_a_rotation(first_program)
         for number in range(EPISODES):
             Episode(number, directory, counts, first_program).play()
     print(dict(counts))
