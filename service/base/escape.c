@@ -2,6 +2,7 @@
 
 #include <stdint.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 size_t utf8_character_length(const void *bytes, size_t length)
@@ -150,4 +151,18 @@ const char *escape_string(const char *string, char *buffer, size_t size)
     }
     buffer[used] = '\0';
     return buffer;
+}
+
+void unescape_percent(char *text)
+{
+    char *end = text;
+    for (const char *at = text; *at != '\0'; at++) {
+        if (*at == '%' && strspn(at + 1, "0123456789ABCDEF") >= 2) {
+            *end++ = (char)strtol((char[]){at[1], at[2], '\0'}, nullptr, 16);
+            at += 2;
+        } else {
+            *end++ = *at;
+        }
+    }
+    *end = '\0';
 }

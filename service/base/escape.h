@@ -28,4 +28,7 @@ void escape_add_lines(struct buffer *text, const void *bytes, size_t length);
 /* Escapes `string` into `buffer` and returns the buffer. A result that is too long is cut between two characters. */
 const char *escape_string(const char *string, char *buffer, size_t size);
 
+/* Replaces each %XX, in capitals, by its byte. A credential's directory and the group of a pipe are written so. */
+void unescape_percent(char *text);
+
 #endif

@@ -1,7 +1,10 @@
 /*
  * credential.c - the text of a credential. The identity is "walrus1:NAME:RIGHTS:UID:GID:EXPIRY", with "-" for what is
- * absent. A file has the lines "identity=..." and "secret=..." in hexadecimal, which generic TLS clients take as they
- * are. An identity is parsed only in the form in which it is written, so each credential has one.
+ * absent, and then ":DIRECTORY" if there is one. A file has the lines "identity=..." and "secret=..." in hexadecimal,
+ * which generic TLS clients and the shell take as they are. So a directory's other bytes are written as %XX.
+ *
+ * An identity is parsed only in the form in which it is written, so each credential has one. That also makes a version
+ * refuse a limit that it does not know, as 0.4.0 does with a directory.
  */
 #include "service/net/credential.h"
 
@@ -11,6 +14,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "service/base/escape.h"
 #include "service/core/operation.h"
 #include "service/net/tls.h"
 #include "service/parse/config_file.h"
@@ -19,6 +23,8 @@
 #define NAME_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-"
 #define SECRET_DIGITS ((size_t)2 * TLS_SECRET_BYTES)
 
+static_assert(CREDENTIAL_INTO_MAX == 120 && TLS_IDENTITY_MAX == 255, "the formats for sscanf() have these widths");
+
 static const char *const right_names[] = {"read", "write", "admin"};
 _Static_assert(RIGHT_READ == 1 && RIGHT_WRITE == 2 && RIGHT_ADMIN == 4, "right_names has the order of the bits");
 
@@ -26,6 +32,25 @@ bool credential_name_is_valid(const char *name)
 {
     size_t length = strlen(name);
     return isalnum((unsigned char)name[0]) && length <= CREDENTIAL_NAME_MAX && strspn(name, NAME_CHARACTERS) == length;
+}
+
+static bool needs_escape(char byte)
+{
+    return strchr(NAME_CHARACTERS "/", byte) == nullptr;
+}
+
+bool credential_set_into(struct credential *credential, const char *directory)
+{
+    size_t length = strlen(directory);
+    size_t written_bytes = 0;
+    while (length > 0 && directory[length - 1] == '/')
+        length--;
+    for (size_t i = 0; i < length; i++)
+        written_bytes += needs_escape(directory[i]) ? strlen("%XX") : 1;
+    if (written_bytes > CREDENTIAL_INTO_MAX)
+        return false;
+    (void)snprintf(credential->into, sizeof credential->into, "%.*s", (int)length, directory);
+    return walrus_name_is_valid(credential->into);
 }
 
 bool credential_parse_rights(const char *text, unsigned *rights)
@@ -66,6 +91,10 @@ static void add_identity(struct buffer *text, const struct credential *credentia
     add_number(text, credential->uid, CREDENTIAL_NO_ID);
     add_number(text, credential->gid, CREDENTIAL_NO_ID);
     add_number(text, credential->expires_s, 0);
+    if (credential->into[0] != '\0')
+        buffer_printf(text, ":");
+    for (const char *at = credential->into; *at != '\0'; at++)
+        buffer_printf(text, needs_escape(*at) ? "%%%02X" : "%c", (unsigned char)*at);
     buffer_append(text, "", 1);
 }
 
@@ -78,11 +107,15 @@ static bool parse_identity(const char *identity, struct credential *credential)
 {
     char rights[24];
     char numbers[3][24];
+    char directory[CREDENTIAL_INTO_MAX + 1] = "";
     struct buffer again = {0};
     *credential = (struct credential){0};
-    if (sscanf(identity, TLS_CREDENTIAL_PREFIX "%64[^:]:%23[^:]:%23[^:]:%23[^:]:%23s", credential->name, rights,
-               numbers[0], numbers[1], numbers[2]) != 5 ||
+    if (sscanf(identity, TLS_CREDENTIAL_PREFIX "%64[^:]:%23[^:]:%23[^:]:%23[^:]:%23[^:]:%120s", credential->name,
+               rights, numbers[0], numbers[1], numbers[2], directory) < 5 ||
         !credential_name_is_valid(credential->name) || !credential_parse_rights(rights, &credential->rights))
+        return false;
+    unescape_percent(directory);
+    if (directory[0] != '\0' && !credential_set_into(credential, directory))
         return false;
     credential->uid = (uint32_t)number_or(numbers[0], CREDENTIAL_NO_ID);
     credential->gid = (uint32_t)number_or(numbers[1], CREDENTIAL_NO_ID);
@@ -118,7 +151,7 @@ static const char *read_fields(const char *file, size_t length, char identity[TL
     struct config_reader reader;
     bool is_mixed = false;
     /* Both fields may also stand on one line, as `echo $(cat FILE)` leaves them. */
-    if (sscanf(file, " identity=%160[^\"' \t\r\n] secret=%65[0-9a-fA-F]", identity, digits) == 2)
+    if (sscanf(file, " identity=%255[^\"' \t\r\n] secret=%65[0-9a-fA-F]", identity, digits) == 2)
         length = 0;
     else
         identity[0] = digits[0] = '\0';

@@ -1,8 +1,9 @@
 /*
  * credential.h - what a client shows to the client port in place of the cluster key.
  *
- * The identity states the name, rights, user and expiry. The secret is the HMAC of the identity under the cluster key,
- * and both together are a TLS pre-shared key. So a server stores no credential, and a client can change none.
+ * The identity states the name, rights, user, expiry and directory. The secret is the HMAC of the identity under the
+ * cluster key, and both together are a TLS pre-shared key. So a server stores no credential, and a client can change
+ * none.
  */
 #ifndef WALRUS_SERVICE_CREDENTIAL_H
 #define WALRUS_SERVICE_CREDENTIAL_H
@@ -12,15 +13,17 @@
 #include "service/net/link.h"
 
 #define CREDENTIAL_NAME_MAX 64
+#define CREDENTIAL_INTO_MAX 120 /* bytes of the directory, as the identity has it */
 #define CREDENTIAL_NO_ID UINT32_MAX
 #define CREDENTIAL_PASSWORD_BYTES 65 /* with the NUL */
 
 struct credential {
     char name[CREDENTIAL_NAME_MAX + 1];
-    unsigned rights;    /* enum right */
-    uint32_t uid;       /* CREDENTIAL_NO_ID: the client's machine is trusted for user ids */
-    uint32_t gid;       /* CREDENTIAL_NO_ID: a member of no group */
-    uint64_t expires_s; /* since 1970; 0: never */
+    unsigned rights;                    /* enum right */
+    uint32_t uid;                       /* CREDENTIAL_NO_ID: the client's machine is trusted for user ids */
+    uint32_t gid;                       /* CREDENTIAL_NO_ID: a member of no group */
+    uint64_t expires_s;                 /* since 1970; 0: never */
+    char into[CREDENTIAL_INTO_MAX + 1]; /* the only directory in which it may change anything; "": all of the log */
     /* Only a local user (local_user.h) has supplementary groups. Its credential has no name. */
     const gid_t *groups;
     size_t group_count;
@@ -28,6 +31,9 @@ struct credential {
 
 /* Letters, digits, '.', '_' and '-', starting with a letter or digit. */
 bool credential_name_is_valid(const char *name);
+
+/* False if this is no directory's name, or too long for an identity. Slashes at its end are dropped. */
+[[nodiscard]] bool credential_set_into(struct credential *credential, const char *directory);
 
 /* Parses a list such as "read,write". False for an empty list or an unknown word. */
 bool credential_parse_rights(const char *text, unsigned *rights);

@@ -9,7 +9,7 @@
 #include <walrus/walrus.h>
 
 #define TLS_SECRET_BYTES 32
-#define TLS_IDENTITY_MAX 160
+#define TLS_IDENTITY_MAX 255 /* OpenSSL allows no more */
 #define TLS_CLUSTER_IDENTITY "walrus"
 #define TLS_CREDENTIAL_PREFIX "walrus1:"
 

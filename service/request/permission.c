@@ -2,13 +2,13 @@
 
 #include <errno.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include <walrus/walrus_calls.h>
 
 #include "service/base/buffer.h"
+#include "service/base/escape.h"
 #include "service/base/outage.h"
 #include "service/core/holders.h"
 #include "service/core/job_rules.h"
@@ -147,27 +147,21 @@ void permission_hide_names(struct permission_scope scope, const struct user *use
     }
 }
 
-/* Such a group is named pipe:FROM:TO, where %2F stands for a slash. */
+bool permission_ends_of_pipe(const char *group, struct pipe_ends *ends)
+{
+    if (sscanf(group, "pipe:%255[^:]:%255[^\n]", ends->from, ends->to) != 2)
+        return false;
+    unescape_percent(ends->from);
+    unescape_percent(ends->to);
+    return true;
+}
+
 bool permission_shows_group(struct permission_scope scope, const struct user *user, const char *group)
 {
-    char topics[WALRUS_NAME_COMPONENT_MAX + 1];
-    char *names[] = {topics, topics};
-    char *end = topics;
-    if (user->uid == 0 || strncmp(group, "pipe:", strlen("pipe:")) != 0 || strstr(group, "%2F") == nullptr)
+    struct pipe_ends ends;
+    if (user->uid == 0 || strstr(group, "%2F") == nullptr || !permission_ends_of_pipe(group, &ends))
         return true;
-    for (const char *at = group + strlen("pipe:"); *at != '\0' && end < topics + sizeof topics - 1; at++) {
-        if (*at == '%' && strspn(at + 1, "0123456789ABCDEF") >= 2) {
-            *end++ = (char)strtol((char[]){at[1], at[2], '\0'}, nullptr, 16);
-            at += 2;
-        } else if (*at == ':') {
-            *end++ = '\0';
-            names[1] = end;
-        } else {
-            *end++ = *at;
-        }
-    }
-    *end = '\0';
-    return may_list(scope, user, names[0]) && may_list(scope, user, names[1]);
+    return may_list(scope, user, ends.from) && may_list(scope, user, ends.to);
 }
 
 enum walrus_code permission_may_append(struct permission_scope scope, const struct user *user, const char *name,
@@ -381,7 +375,14 @@ static enum walrus_code check_topic_at(const struct check *check, const struct w
     return decide(check, found.is_reachable && may_use(check, &info->settings.attributes));
 }
 
-/* A topic that was renamed has left the name of its handle behind. */
+void permission_topic_name(struct service_topic *topic, char name[WALRUS_NAME_MAX + 1])
+{
+    points_use_log(topic->service->points);
+    (void)snprintf(name, WALRUS_NAME_MAX + 1, "%s",
+                   topic->engine != NULL ? walrus_topic_name(topic->engine) : topic->name);
+    points_leave_log(topic->service->points);
+}
+
 static enum walrus_code check_topic(const struct check *check, struct service_topic *topic)
 {
     char name[WALRUS_NAME_MAX + 1];
@@ -389,9 +390,7 @@ static enum walrus_code check_topic(const struct check *check, struct service_to
     enum walrus_code code = service_topic_info_with(topic, &info, check->scope.mode, check->error);
     if (code != WALRUS_OK)
         return code;
-    points_use_log(topic->service->points);
-    (void)snprintf(name, sizeof name, "%s", topic->engine != NULL ? walrus_topic_name(topic->engine) : topic->name);
-    points_leave_log(topic->service->points);
+    permission_topic_name(topic, name);
     return check_topic_at(check, &info, name);
 }
 

@@ -48,6 +48,17 @@ enum walrus_code permission_find(struct permission_scope scope, const struct use
 /* Replaces by "" each name that the user is not known to reach. Neighbours in one directory share a check. */
 void permission_hide_names(struct permission_scope scope, const struct user *user, char **names, size_t count);
 
+/* The present name of a topic, which a rename may have changed. A router's handle has only its first name. */
+void permission_topic_name(struct service_topic *topic, char name[WALRUS_NAME_MAX + 1]);
+
+struct pipe_ends {
+    char from[WALRUS_NAME_COMPONENT_MAX + 1];
+    char to[WALRUS_NAME_COMPONENT_MAX + 1];
+};
+
+/* The group of a pipe is named pipe:FROM:TO, where %2F stands for a slash. False for any other name. */
+bool permission_ends_of_pipe(const char *group, struct pipe_ends *ends);
+
 /* False for the group of a pipe, if its name would show the user a topic in a directory that the user cannot list. */
 bool permission_shows_group(struct permission_scope scope, const struct user *user, const char *group);
 

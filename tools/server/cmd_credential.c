@@ -7,7 +7,9 @@
 #include <unistd.h>
 
 #include "service/base/clock.h"
+#include "service/base/escape.h"
 #include "network/remote/gateway/gateway.h"
+#include "service/report/json_value.h"
 #include "tools/cli/output.h"
 #include "tools/server/cluster_ask.h"
 #include "tools/server/commands.h"
@@ -15,7 +17,7 @@
 
 #define SECOND_NS UINT64_C(1000000000)
 
-enum { KEY_CLUSTER_KEY = CLI_KEY_PRIVATE, KEY_RIGHTS, KEY_UID, KEY_GID, KEY_EXPIRES };
+enum { KEY_CLUSTER_KEY = CLI_KEY_PRIVATE, KEY_RIGHTS, KEY_UID, KEY_GID, KEY_EXPIRES, KEY_INTO };
 
 static int check_name(const struct cli *cli, const char *name)
 {
@@ -67,11 +69,20 @@ static error_t parse_creation(int key, char *argument, struct argp_state *state)
             argp_error(state, "invalid value '%s' for --expires: expected a duration such as 12h or 90d", argument);
         credential->expires_s = realtime_ns() / SECOND_NS + ns / SECOND_NS + 1;
         return 0;
+    case KEY_INTO:
+        if (!credential_set_into(credential, argument))
+            argp_error(state,
+                       "invalid value '%s' for --into: expected a directory of the log, such as web1 or hosts/web1, of "
+                       "up to %d letters and digits",
+                       argument, CREDENTIAL_INTO_MAX);
+        return 0;
     case ARGP_KEY_END:
         if (creation->key_path == NULL || credential->rights == 0)
             argp_error(state, "--%s is required", creation->key_path == NULL ? "cluster-key" : "rights");
         if (credential->gid != CREDENTIAL_NO_ID && credential->uid == CREDENTIAL_NO_ID)
             argp_error(state, "--gid needs --uid");
+        if (credential->into[0] != '\0' && credential->rights == RIGHT_READ)
+            argp_error(state, "--into limits only writing; to limit reading, use --uid");
         return 0;
     default:
         return ARGP_ERR_UNKNOWN;
@@ -100,6 +111,7 @@ static int run_create(struct cli *cli, int argc, char **argv)
 static const struct argp_option create_options[] = {
     {"cluster-key", KEY_CLUSTER_KEY, "FILE", 0, "the key of the servers that are to admit the credential", 0},
     {"rights", KEY_RIGHTS, "LIST", 0, "any of read, write and admin, separated by commas", 0},
+    {"into", KEY_INTO, "DIRECTORY", 0, "let the client change nothing outside this directory of the log", 0},
     {"uid", KEY_UID, "UID", 0, "hold the client to the permissions of this user", 0},
     {"gid", KEY_GID, "GID", 0, "that user's group (default: none)", 0},
     {"expires", KEY_EXPIRES, "TIME", 0, "end the credential after TIME (default: never)", 0},
@@ -117,8 +129,9 @@ const struct command cmd_credential_create = {
            "server needs to run, and none stores the credential.\v"
            "The right read allows listing, reading and backups. The right write allows appending and "
            "creating topics. Consuming needs both. The right admin allows deleting, settings, groups and managing the "
-           "cluster. No right "
-           "includes another.",
+           "cluster. No right includes another.\n\n"
+           "Give a machine that only sends logs --rights write --into NAME. Then it can neither read nor change the "
+           "logs of other machines.",
     .options = create_options,
     .run = run_create,
 };
@@ -133,11 +146,14 @@ static json_t *number_or_null(uint64_t number, uint64_t absent)
 static void print_credential(const struct credential *credential, const char *rights)
 {
     char expiry[32] = "never";
+    char into[4 * sizeof credential->into];
     const time_t seconds = (time_t)credential->expires_s;
     struct tm parts;
     if (seconds != 0 && gmtime_r(&seconds, &parts) != NULL)
         (void)strftime(expiry, sizeof expiry, "%Y-%m-%dT%H:%M:%SZ", &parts);
     out_printf(&std_out, "name     %s\nrights   %s\n", credential->name, rights);
+    if (credential->into[0] != '\0')
+        out_printf(&std_out, "into     %s\n", escape_string(credential->into, into, sizeof into));
     if (credential->uid != CREDENTIAL_NO_ID)
         out_printf(&std_out, "uid      %u\n", credential->uid);
     if (credential->gid != CREDENTIAL_NO_ID)
@@ -158,7 +174,8 @@ static int run_show(struct cli *cli, int argc, char **argv)
     buffer_append(&rights, "", 1);
     int status = rights.failed ? cli_error(cli, CLI_UNAVAILABLE, "out of memory") : CLI_OK;
     if (status == CLI_OK && cli->json)
-        out_json(&std_out, json_pack("{s:s, s:s, s:o, s:o, s:o}", "name", credential.name, "rights", rights.chars,
+        out_json(&std_out, json_pack("{s:s, s:s, s:o, s:o, s:o, s:o}", "name", credential.name, "rights", rights.chars,
+                                     "into", credential.into[0] != '\0' ? json_name(credential.into) : json_null(),
                                      "uid", number_or_null(credential.uid, CREDENTIAL_NO_ID), "gid",
                                      number_or_null(credential.gid, CREDENTIAL_NO_ID), "expires_s",
                                      number_or_null(credential.expires_s, 0)));
@@ -176,7 +193,7 @@ const struct command cmd_credential_show = {
     .arguments_max = 1,
     .doc = "Shows what the credential in FILE states, without its secret. It asks no server, so it does not tell "
            "whether the credential was revoked.\v"
-           "--json: one object: name, rights, uid, gid, expires_s.",
+           "--json: one object: name, rights, into, uid, gid, expires_s.",
     .run = run_show,
 };
 

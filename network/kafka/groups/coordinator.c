@@ -9,6 +9,7 @@
 #include "service/core/broker.h"
 #include "network/kafka/groups/brokers.h"
 #include "network/kafka/groups/handover.h"
+#include "network/remote/gateway/access.h"
 
 #define GROUP_MEMBERS_MAX 2048
 #define ALL_MEMBERS_MAX 16384
@@ -155,6 +156,7 @@ enum kafka_error visit_begin(struct visit *visit, struct kafka_groups *groups, c
                              struct walrus_slice name, unsigned rights)
 {
     char text[WALRUS_NAME_COMPONENT_MAX + 1];
+    struct walrus_error refusal;
     *visit = (struct visit){.groups = groups, .request = request};
     if (!kafka_copy_string(name, text, sizeof text) || strchr(text, '/') != NULL || !walrus_name_is_valid(text)) {
         kafka_log_refusal(request,
@@ -165,6 +167,10 @@ enum kafka_error visit_begin(struct visit *visit, struct kafka_groups *groups, c
     }
     if ((request->user->rights & rights) == 0)
         return KAFKA_E_GROUP_AUTHORIZATION_FAILED;
+    if (rights != RIGHT_READ && !access_may_join(groups->site->service, request->user, text, &refusal)) {
+        kafka_log_refusal(request, "%s", refusal.message);
+        return KAFKA_E_GROUP_AUTHORIZATION_FAILED;
+    }
     pthread_mutex_lock(&groups->mutex);
     bool coordinates = coordinates_locked(groups);
     if (coordinates)

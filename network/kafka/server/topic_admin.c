@@ -55,6 +55,9 @@ static enum kafka_error prepare(const struct kafka_request *request, const struc
     walrus_topic_settings_init(&create->settings);
     if (kafka_configs_store(configs, &create->settings, extras, failure) != WALRUS_OK)
         return KAFKA_E_INVALID_CONFIG;
+    create->has_extras = extras->annotation[0] != '\0';
+    create->retention_bytes = extras->retention_bytes;
+    create->annotation = extras->annotation;
     return check(request, MUTATION_TOPIC_CREATE, create, failure);
 }
 
@@ -82,10 +85,9 @@ enum kafka_error kafka_topic_create(const struct kafka_request *request, const c
     enum kafka_error error = prepare(request, configs, &create, &extras, failure);
     if (error != KAFKA_E_NONE)
         return error;
-    bool has_extras = extras.annotation[0] != '\0';
     enum walrus_code code = access_create_parents(service, request->user, name, failure);
     if (code == WALRUS_OK)
-        code = create_partitions(service, &create, partitions, has_extras ? &extras : NULL, failure);
+        code = create_partitions(service, &create, partitions, create.has_extras ? &extras : NULL, failure);
     return code == WALRUS_E_NOT_TOPIC || code == WALRUS_E_NOT_NAMESPACE ? KAFKA_E_INVALID_TOPIC : kafka_error_of(code);
 }
 

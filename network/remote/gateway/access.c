@@ -1,6 +1,7 @@
 /*
  * access.c - the rights come from the table of operations. A credential with a uid other than 0 is also held to the
- * modes of topics and namespaces, at each request (service/request/permission.h).
+ * modes of topics and namespaces, at each request (service/request/permission.h). confinement.h has the limits of a
+ * credential with a directory, and of one that may only write.
  */
 #include "network/remote/gateway/access.h"
 
@@ -9,6 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "network/remote/gateway/confinement.h"
 #include "service/core/broker.h"
 
 static bool is_limited(const struct credential *credential)
@@ -169,31 +171,52 @@ static enum walrus_code check_user(struct permission_scope scope, const struct c
     return code;
 }
 
+static bool needs_more_than_rights(const struct credential *credential, unsigned number)
+{
+    return confinement_applies(credential) || needs_user_check(credential, number);
+}
+
+static enum walrus_code check_limits(struct permission_scope scope, const struct credential *credential,
+                                     unsigned number, struct mutation *arguments, struct walrus_error *error)
+{
+    const enum walrus_code code = confinement_check(scope, credential, number, arguments, error);
+    if (code != WALRUS_OK || !needs_user_check(credential, number))
+        return code;
+    return check_user(scope, credential, number, arguments, error);
+}
+
 enum walrus_code access_check(struct service *service, const struct credential *credential, unsigned number,
                               struct mutation *arguments, struct walrus_error *error)
 {
     enum walrus_code code = check_rights(credential, number, arguments, error);
-    if (code != WALRUS_OK || !needs_user_check(credential, number))
+    if (code != WALRUS_OK || !needs_more_than_rights(credential, number))
         return code;
     const struct permission_scope scope = {service, service, changes_name(number) ? READ_FRESH : READ_NO_WAIT};
-    return check_user(scope, credential, number, arguments, error);
+    return check_limits(scope, credential, number, arguments, error);
 }
 
 enum walrus_code access_check_on_shard(struct permission_scope scope, const struct credential *credential,
                                        unsigned number, struct mutation *arguments, struct walrus_error *error)
 {
     enum walrus_code code = check_rights(credential, number, arguments, error);
-    if (code != WALRUS_OK || !needs_user_check(credential, number))
+    if (code != WALRUS_OK || !needs_more_than_rights(credential, number))
         return code;
     if (!changes_name(number)) {
         const struct permission_scope own_copy = {scope.shard, scope.log, READ_NO_WAIT};
-        code = check_user(own_copy, credential, number, arguments, error);
+        code = check_limits(own_copy, credential, number, arguments, error);
         if (code != WALRUS_E_PERMISSION)
             return code;
-        /* This node may not have applied the chmod that allows it. */
+        /* This node may not have applied the chmod or the rename that allows it. */
         code = service_barrier(scope.shard, BARRIER_NAMES, error);
     }
-    return code == WALRUS_OK ? check_user(scope, credential, number, arguments, error) : code;
+    return code == WALRUS_OK ? check_limits(scope, credential, number, arguments, error) : code;
+}
+
+bool access_may_join(struct service *service, const struct credential *credential, const char *group,
+                     struct walrus_error *error)
+{
+    const struct permission_scope scope = {service, service, READ_NO_WAIT};
+    return confinement_check_group(scope, credential, group, error) == WALRUS_OK;
 }
 
 bool access_is_for_directory(unsigned number, const struct mutation *arguments)
@@ -227,13 +250,24 @@ static const struct request_rule {
                      {"directory.", 0, false},
                      {"", RIGHT_ADMIN, false}};
 
-enum walrus_code access_check_request(const struct credential *credential, const char *name, struct walrus_error *error)
+static enum walrus_code check_request_inside(const struct credential *credential, const struct request_rule *rule,
+                                             struct wire_reader argument, struct walrus_error *error)
+{
+    if (credential->into[0] == '\0' || (rule->rights & RIGHT_READ) != 0)
+        return WALRUS_OK;
+    if (strcmp(rule->prefix, "directory.assign") == 0)
+        return confinement_check_unit(credential, row_get_text(&argument), error);
+    return service_fail(error, WALRUS_E_PERMISSION, EACCES, "this command needs a credential without --into");
+}
+
+enum walrus_code access_check_request(const struct credential *credential, const char *name,
+                                      struct wire_reader argument, struct walrus_error *error)
 {
     const struct request_rule *rule = request_rules;
     while (strncmp(name, rule->prefix, strlen(rule->prefix)) != 0)
         rule++;
     if ((credential->rights & rule->rights) != 0 && (rule->allows_uid || !is_limited(credential)))
-        return WALRUS_OK;
+        return check_request_inside(credential, rule, argument, error);
     if (rule->rights == 0)
         return service_fail(error, WALRUS_E_PERMISSION, EACCES, "no client may send the request '%s'", name);
     const char *right = "admin";

@@ -20,6 +20,10 @@ enum walrus_code access_check(struct service *service, const struct credential *
 enum walrus_code access_check_on_shard(struct permission_scope scope, const struct credential *credential,
                                        unsigned number, struct mutation *arguments, struct walrus_error *error);
 
+/* Whether the credential may join a Kafka group, or change its offsets. It needs the rights for that too. */
+bool access_may_join(struct service *service, const struct credential *credential, const char *group,
+                     struct walrus_error *error);
+
 /*
  * WALRUS_CREATE_PARENTS gives namespaces to the server's user. So call this between access_check() and such a creation:
  * for a credential with a uid, it creates the missing namespaces around `name` for that user. It may wait.
@@ -33,6 +37,6 @@ bool access_is_for_directory(unsigned number, const struct mutation *arguments);
 
 /* As access_check(), for a named request. */
 enum walrus_code access_check_request(const struct credential *credential, const char *name,
-                                      struct walrus_error *error);
+                                      struct wire_reader argument, struct walrus_error *error);
 
 #endif

@@ -398,7 +398,7 @@ static enum walrus_code answer_named(struct served_call *call, struct wire_reade
     const struct service_offer *offer = service_find_offer(service, name);
     bool keeps_state = offer != NULL && offer->release != NULL;
     enum walrus_code code =
-        body->failed ? call_fail_malformed(call) : access_check_request(&client->credential, name, &call->error);
+        body->failed ? call_fail_malformed(call) : access_check_request(&client->credential, name, *body, &call->error);
     if (code == WALRUS_OK && offer != NULL && offer->changes)
         code = require_writable(call);
     if (code != WALRUS_OK)

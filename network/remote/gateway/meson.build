@@ -2,6 +2,7 @@ service_sources += files(
   'access.c',
   'additions.c',
   'calls.c',
+  'confinement.c',
   'connection.c',
   'gateway_life.c',
   'greeting.c',

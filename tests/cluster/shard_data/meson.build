@@ -22,6 +22,7 @@ foreach each : [
   ['restores.py', 'restores after losses', ['LostNodes', 'Removal'], 'plain'],
   ['restores.py', 'refused parts and abandoning', ['Parts', 'Abandoning'], 'plain'],
   ['users.py', 'with users and directories', ['Shards'], 'plain'],
+  ['confinement.py', 'with limited credentials', ['Shards'], 'plain'],
   ['undo.py', 'undo of partitions', ['Partitions'], 'plain'],
   ['setbacks.py', 'that are set back', ['Restore', 'Recovery'], 'plain'],
 ]

@@ -145,13 +145,13 @@ class Scene:
 
     counter = itertools.count()
 
-    def __init__(self, server):
+    def __init__(self, server, parent="", group_prefix=""):
         self.owner = SocketCaller(server)
         self.caller = None
         self.open_cursor = None
         self.lacks_job = self.guards_group = False
-        self.directory = self.group = f"scene{next(self.counter)}"
-        self.new_name = f"{self.directory}/new"
+        name = f"scene{next(self.counter)}"
+        self.directory, self.group = parent + name, group_prefix + name
         self.new_group = f"{self.group}-new"
         self.topic_ids = {}
         self.guarded_names = []
@@ -159,8 +159,11 @@ class Scene:
         self.owner.succeed("NAMESPACE_CREATE", name=self.directory)
         self.owner.succeed("GROUP_CREATE", name=self.group)
 
+    def path(self, leaf):
+        return f"{self.directory}/{leaf}"
+
     def create_topic(self, leaf):
-        name = f"{self.directory}/{leaf}"
+        name = self.path(leaf)
         topic = self.owner.succeed("TOPIC_CREATE", name=name, flags=1).number(), name
         self.owner.succeed("APPEND", topic=topic, flags=0, entries=[b"a", b"b", b"c"])
         self.topic_ids[name] = self.owner.succeed("TOPIC_INFO", topic=topic).number(1)
@@ -170,6 +173,10 @@ class Scene:
         self.owner.succeed("SET_ATTRIBUTES", name=name, id=0, flags=SET_MODE_AND_OWNER, settings=row(mode, uid, uid))
 
     # ---- the parts ----
+
+    @property
+    def new_name(self):
+        return self.path("new")
 
     @functools.cached_property
     def topic_name(self):
@@ -182,7 +189,7 @@ class Scene:
 
     @functools.cached_property
     def namespace(self):
-        self.guarded_names.append(f"{self.directory}/namespace")
+        self.guarded_names.append(self.path("namespace"))
         self.owner.succeed("NAMESPACE_CREATE", name=self.guarded_names[-1])
         return self.guarded_names[-1]
 
@@ -211,7 +218,7 @@ class Scene:
     @functools.cached_property
     def name_elsewhere(self):
         """An unused name in another directory."""
-        self.target_names.append(f"{self.directory}/elsewhere")
+        self.target_names.append(self.path("elsewhere"))
         self.owner.succeed("NAMESPACE_CREATE", name=self.target_names[-1])
         return f"{self.target_names[-1]}/new"
 

@@ -254,6 +254,31 @@ UNGUARDED = [
     Guard("GROUP_RULE", ANY_RIGHT, EVERY_USER, name=GROUP, start=PAUSED),
 ]
 
+
+class Changes(enum.Enum):
+    """What a change affects. That decides what a credential with --into, or with only `write`, may do."""
+
+    NOTHING = enum.auto()  # of anybody else, so both may ask for it
+    NAMES = enum.auto()  # each topic and name of the request must be in the directory
+    CURSOR = enum.auto()  # likewise, and with only `write` the group must be the credential's own
+    GROUP = enum.auto()  # it must be the credential's own
+    LOG = enum.auto()  # never with --into
+
+
+WHAT_IT_CHANGES = {kind: what for what, kinds in {
+    Changes.NOTHING: "SYNC TOPIC_SYNC CURSOR_CLOSE GIVE_BACK",
+    Changes.NAMES: """APPEND APPEND_TOPICS COPY TOPIC_CREATE NAMESPACE_CREATE TOPIC_DELETE TOPIC_UNLINK TOPIC_RENAME
+        TOPIC_REPLACE NAMESPACE_REMOVE TOPIC_TRIM TOPIC_CONFIGURE TOPIC_SET_RULE TOPIC_SET_QUEUE SET_ATTRIBUTES
+        DIRECTORY_CONFIGURE TOPIC_SPLIT PARTITIONS_GROW""",
+    Changes.CURSOR: """CURSOR_OPEN CURSOR_READ CURSOR_TAKE TAKE_JOBS TAKE_MISSED CLAIM ACKNOWLEDGE REJECT RELEASE DELAY
+        SNOOZE EXTEND PROGRESS DEAD_LETTER FINISH REDRIVE NOTE_READER CURSOR_SET CURSOR_MOVE CURSOR_SKIP CURSOR_DELETE
+        JOBS_CANCEL JOBS_RESCHEDULE OFFSETS_COMMIT""",
+    Changes.GROUP: """GROUP_CREATE GROUP_DELETE GROUP_CONFIGURE GROUP_SET_QUEUE GROUP_SET_BACKOFF GROUP_SET_ORDERED
+        GROUP_SET_RULE""",
+    Changes.LOG: """TOPIC_RESTORE TOPIC_PURGE GROUP_RESERVE GROUPS_EXPIRE LOG_CONFIGURE UNDO_CONFIGURE COMPRESSION_SET
+        FORGET_DAMAGED EXPIRE BROKER_ANNOUNCE RETIRE FENCE END_SESSION RELOADED MEMBERS_STORE""",
+}.items() for kind in kinds.split()}
+
 # Every other change must show in Scene.state() when it is admitted. That proves that a refused one would show too.
 INVISIBLE_CHANGES = {
     "SYNC", "TOPIC_SYNC", "EXTEND", "FENCE", "GROUP_RESERVE", "RETIRE",  # no read reports the effect

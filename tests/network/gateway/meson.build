@@ -3,6 +3,9 @@ foreach name, arguments : {
   'addresses': [files('test_addresses.py')],
   'admission': [files('test_admission.py')],
   'guards': [files('test_guards.py')],
+  'confinement': [files('test_confinement.py'), 'Operations'],
+  'confinement on a hub': [files('test_confinement.py'), 'Hub'],
+  'confinement in an upgrade': [files('test_confinement.py'), 'LastRelease'],
   'own groups': [files('test_own_groups.py')],
   'directory settings': [files('test_directory_settings.py')],
   'permissions': [files('test_permissions.py')],
@@ -10,7 +13,7 @@ foreach name, arguments : {
   'once on a cluster': [files('test_once.py'), 'Cluster'],
 }
   test('gateway ' + name, python, args: ['-B', arguments], env: gateway_environment,
-    depends: [walrusfs, walrus_tool, walrus_cli] + node_libraries, suite: name in ['addresses', 'directory settings', 'guards', 'own groups', 'permissions'] ? 'programs' : ['programs', 'long'], timeout: 300)
+    depends: [walrusfs, walrus_tool, walrus_cli] + node_libraries, suite: name in ['addresses', 'confinement', 'directory settings', 'guards', 'own groups', 'permissions'] ? 'programs' : ['programs', 'long'], timeout: 300)
 endforeach
 
 # The linker makes the session file's writes fail. That does not work across link-time optimization.

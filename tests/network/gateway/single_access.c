@@ -111,7 +111,9 @@ static void a_named_request_needs_its_right(void **state)
             const struct credential credential = {.rights = rights[kind % 3], .uid = uids[kind / 3]};
             const bool may_ask =
                 (credential.rights & requests[i].rights) != 0 && (credential.uid != USER || requests[i].allows_uid);
-            assert_int_equal(access_check_request(&credential, requests[i].name, &server.error) == WALRUS_OK, may_ask);
+            assert_int_equal(
+                access_check_request(&credential, requests[i].name, (struct wire_reader){}, &server.error) == WALRUS_OK,
+                may_ask);
         }
     }
 }

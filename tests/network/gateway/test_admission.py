@@ -32,7 +32,8 @@ class Admission(Case):
         self.assertEqual(os.stat(path).st_mode & 0o777, 0o600)
         shown = json.loads(subprocess.check_output([WALRUS, "credential", "show", "--json", path]))
         self.assertEqual({**shown, "expires_s": shown["expires_s"] > 0},
-                         {"name": "app", "rights": "read,write", "uid": 7, "gid": None, "expires_s": True})
+                         {"name": "app", "rights": "read,write", "into": None,
+                          "uid": 7, "gid": None, "expires_s": True})
         for arguments in ["a:b", "--rights=read"], ["a", "--rights=all"], ["a"], ["a", "--rights=read", "--gid=1"]:
             done = subprocess.run([WALRUS, "credential", "create", "--cluster-key", self.key, *arguments],
                                   capture_output=True)
@@ -54,7 +55,9 @@ class Admission(Case):
                       writer.call(REQUEST, text("backup.begin"))):
             self.assertEqual(reply.code, "PERMISSION", reply)
         self.assertEqual(writer.attempt("CURSOR_SET", cursor=cursor, start=1).code, "DELETED")
-        self.assertEqual(writer.attempt("CURSOR_READ", cursor=writer.cursor(topic), flags=0, limits=row(0, 1)).code,
+        server.walrus("group", "create", "writer:own")
+        own = writer.cursor(topic, "writer:own")
+        self.assertEqual(writer.attempt("CURSOR_READ", cursor=own, flags=0, limits=row(0, 1)).code,
                          "PERMISSION")
         with self.assertRaises(ConnectionRefusedError):
             Tls(server.port, reader.credential.replace(":read:", ":read,write:"))

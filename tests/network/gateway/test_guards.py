@@ -8,7 +8,8 @@ import os
 import unittest
 
 from guard_rig import OPERATIONS, USER, MountCaller, RemoteCaller, Scene, SocketCaller
-from guard_table import ANY_RIGHT, EVERY_USER, GUARDED, INVISIBLE_CHANGES, ONE_ENTRY, UNGUARDED, Need
+from guard_table import (ANY_RIGHT, EVERY_USER, GUARDED, INVISIBLE_CHANGES, ONE_ENTRY, UNGUARDED, WHAT_IT_CHANGES,
+                         Changes, Need)
 from remote_rig import CHANGES, Case, numbers, result_list, row, text
 from support.nodes import Cluster
 from support.programs import run_tests
@@ -103,7 +104,9 @@ class Credentials(Requests):
             if right != guard.rights[0] and guard.kind in CHANGES and guard.kind.startswith("GROUP_"):
                 scene = Scene(self.server)  # the same change would have no effect again
                 self.addCleanup(scene.owner.close)
-            rights = f"read,{right}" if guard.needs_read_too or guard.takes_a_job_first else right
+            # The scene's group is not the credential's own. test_confinement.py has what `write` alone may do.
+            uses_group = "cursor" in guard.fields or WHAT_IT_CHANGES.get(guard.kind) == Changes.CURSOR
+            rights = f"read,{right}" if (uses_group and right == "write") or guard.takes_a_job_first else right
             self.expect_admitted(scene, guard, self.caller(rights, uid), f"uid {uid} with {rights}", needs, code)
 
     def test_rights_and_modes(self):

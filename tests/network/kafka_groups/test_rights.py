@@ -6,6 +6,7 @@ import ssl
 import group_rig as rig
 from group_rig import ServerCase
 from group_wire import Wire
+from kafka_wire import batch
 from support.programs import WALRUS, run, run_tests
 
 
@@ -36,22 +37,47 @@ class Rights(ServerCase):
     def test_rights(self):
         self.topic("t")
         reader, writer, admin, offset = self.login("read"), self.login("write"), self.login("admin"), ("t", 0, 1, "")
-        caller = writer.form("g")
+        caller = writer.form("user:g")
         self.assertEqual(writer.commit(offset, **caller), [0])
         for wire in reader, admin:
-            self.assertEqual([wire.join("g").error, wire.ask("SyncGroup", **caller).error, wire.leave(**caller),
+            self.assertEqual([wire.join("user:g").error, wire.ask("SyncGroup", **caller).error, wire.leave(**caller),
                               wire.ask("Heartbeat", **caller).error, *wire.commit(offset, **caller)],
                              [rig.GROUP_DENIED] * 5)
-        self.assertEqual((reader.offsets("g"), reader.group("g").state), ([offset], "Stable"))
-        described = [wire.ask("DescribeGroups", groups=["g"], rights=1).groups[0] for wire in (writer, admin, reader)]
+        self.assertEqual((reader.offsets("user:g"), reader.group("user:g").state), ([offset], "Stable"))
+        described = [wire.ask("DescribeGroups", groups=["user:g"], rights=1).groups[0]
+                     for wire in (writer, admin, reader)]
         self.assertEqual([group.rights for group in described], [1 << 3, 1 << 6, 1 << 8])
-        self.assertIn("g", reader.groups())
-        self.assertEqual((writer.offsets("g"), writer.group("g").error, writer.groups()),
+        self.assertIn("user:g", reader.groups())
+        self.assertEqual((writer.offsets("user:g"), writer.group("user:g").error, writer.groups()),
                          (rig.GROUP_DENIED, rig.GROUP_DENIED, []))
         writer.leave(**caller)
-        self.assertEqual([self.forget(wire, "g", "t") for wire in (reader, writer, admin)],
+        self.assertEqual([self.forget(wire, "user:g", "t") for wire in (reader, writer, admin)],
                          [rig.GROUP_DENIED] * 2 + [0])
-        self.assertEqual([wire.delete("g") for wire in (reader, writer, admin)], [rig.GROUP_DENIED] * 2 + [0])
+        self.assertEqual([wire.delete("user:g") for wire in (reader, writer, admin)], [rig.GROUP_DENIED] * 2 + [0])
+
+    def test_only_its_own_groups(self):
+        self.topic("inside/t")
+        self.topic("outside")
+        for wire in self.login("write"), self.login("read,write", "--into=inside"):
+            self.assertEqual([wire.join("theirs").error, *wire.commit(("inside/t", 0, 1, ""), group="theirs")],
+                             [rig.GROUP_DENIED] * 2)
+        self.assertEqual(wire.commit(("inside/t", 0, 1, ""), ("outside", 0, 1, ""), **wire.form("user:own")),
+                         [0, rig.TOPIC_DENIED])
+
+    def test_topics_of_a_sender(self):
+        self.topic("web10/t")
+        wire = self.login("write", "--into=web1")
+        self.server.walrus("topic", "create", "web1/t")
+        self.assertEqual([wire.produce(name, batch(b"x")).error for name in ("web1/t", "web10/t")],
+                         [0, rig.TOPIC_DENIED])
+        self.assertEqual(wire.create("elsewhere").error, rig.TOPIC_DENIED)
+        wire.describe("by-itself", creates=1)
+        self.assertFalse((self.server.mount / "by-itself").exists())
+        wire = self.login("write")
+        for configs in dict(retention_ms=1), dict(retention_bytes=1), dict(cleanup_policy="compact"):
+            self.assertEqual(wire.create("made", **configs).error, rig.TOPIC_DENIED, configs)
+        self.assertEqual([wire.create("made", count=2).error, wire.describe("auto", creates=1).error], [0, 0])
+        self.assertEqual(self.login("read,write").create("limited", retention_ms=1000).error, 0)
 
     def test_uids(self):
         modes = {"hidden": 0o600, "open": 0o666, "readable": 0o644}
