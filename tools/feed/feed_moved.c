@@ -9,7 +9,9 @@
 #include <stdio.h>
 #include <sys/param.h>
 
+#include "service/base/clock.h"
 #include "service/base/outage.h"
+#include "service/base/wait_scope.h"
 #include "service/core/broker.h"
 #include "service/core/waiting_jobs.h"
 #include "tools/feed/feed_state.h"
@@ -29,8 +31,9 @@ struct search {
     struct service *log;
     const char *group;
     struct buffer suspects;
-    size_t cursor_count; /* of the group, on all topics */
-    bool lacks_shard;    /* so the group may have further cursors */
+    size_t cursor_count;   /* of the group, on all topics */
+    bool lacks_shard;      /* so the group may have further cursors */
+    bool has_seen_current; /* one of them is on the topic that has the name */
 };
 
 static bool is_read_by(const struct feed *feed, const char *topic)
@@ -51,6 +54,7 @@ static int note_cursor(const struct service_cursor_report *report, void *context
     struct suspect suspect = {cursor->sequence, cursor->lag_entries, cursor->checkpointed_ns};
 
     search->cursor_count++;
+    search->has_seen_current |= strcmp(report->topic, search->name->text) == 0;
     if (cursor->lag_entries == 0 || cursor->handle_count > 0 || is_read_by(search->name->feed, report->topic))
         return 0;
     (void)snprintf(suspect.name, sizeof suspect.name, "%s", report->topic);
@@ -221,19 +225,41 @@ static enum walrus_code needs_search(const struct search *search, bool *is_neede
     return code;
 }
 
-/* A rename stays within its shard, so another shard that is down hides nothing, and must not stop the command. */
-static enum walrus_code list_suspects(struct search *search, struct walrus_error *error)
+static int give_up_on_shard(struct wait_scope *, uint64_t silent_ms)
+{
+    return silent_ms >= WAIT_FAILOVER_MS ? ETIMEDOUT : 0;
+}
+
+/*
+ * Returns WALRUS_OK if the shards that have answered are enough, and otherwise leaves the outage in `error`.
+ *
+ * A rename stays within its shard, but the name's next topic can be on another. A group that has a cursor there has
+ * either searched before or followed a rotation, which keeps the shard. A group that is younger has lost nothing.
+ */
+static enum walrus_code do_without_shard(const struct search *search, struct walrus_error *error)
 {
     const struct chain_link *current = chain_current(&search->name->chain);
+    struct walrus_group_info group;
+
+    if (!search->wish.is_own_group || search->has_seen_current)
+        return WALRUS_OK;
+    if (current == nullptr)
+        return error->code;
+    const enum walrus_code found = service_group_find(search->log, search->group, &group, &(struct walrus_error){});
+    const bool is_younger = found == WALRUS_OK && group.created_ns > current->row.named_ns;
+    return is_younger || found == WALRUS_E_NOT_FOUND ? WALRUS_OK : error->code;
+}
+
+/* A shard that is down must not stop the readers of the others, so a client on the network waits only briefly. */
+static enum walrus_code list_suspects(struct search *search, struct walrus_error *error)
+{
+    struct wait_scope brief = {.began_ms = monotonic_ms(), .gives_up = give_up_on_shard};
+    struct wait_scope *outer = wait_scope_enter(service_is_sharded(search->log) ? &brief : wait_scope_current());
     const enum walrus_code code = service_cursor_reports(search->log, search->group, note_cursor, search, error);
 
+    (void)wait_scope_enter(outer);
     search->lacks_shard = code == WALRUS_E_IO && error_is_outage(error);
-    if (!search->lacks_shard)
-        return code;
-    if (current == nullptr) /* a free name has no shard */
-        return search->wish.is_own_group ? code : WALRUS_OK;
-    const struct feed_topic *topic = current->own;
-    return service_topic_info_current(topic->set->topics[0], &(struct walrus_topic_info){}, error);
+    return search->lacks_shard ? do_without_shard(search, error) : code;
 }
 
 static enum walrus_code search_name(struct search *search, struct walrus_error *error)
@@ -254,9 +280,6 @@ enum walrus_code feed_find_moved(struct feed *feed, struct feed_search wish, str
 {
     struct service *log = contact_log(feed->config.contact);
 
-    /* A client on the network would wait without end for a shard that the command does not need. */
-    if (service_is_sharded(log))
-        return WALRUS_OK;
     for (struct feed_name *name = feed->names; name != nullptr; name = name->hh.next) {
         struct search search = {wish, name, log, feed->config.group};
 

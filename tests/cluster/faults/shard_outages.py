@@ -17,6 +17,7 @@ from sharded import (FLAGS, await_balanced, await_status, convert, current_place
 from support.checks import PATIENCE_SECONDS, wait_until
 from support.nodes import Client, Cluster
 from support.programs import WALRUS, can_unshare, faketime_library, noise, numbered, run, run_tests
+from support.remote_mount import credential, url_of
 
 IMPATIENT = ["--election-timeout", "500ms", "--write-timeout", "3s"]
 DAY_SECONDS = 86_400
@@ -30,12 +31,42 @@ def fill_each_shard(node, stem):
     return names
 
 
+def over_network(cluster):
+    """The options with which a command is a client of the nodes."""
+    return "-D", url_of(*(node.port for node in cluster.nodes)), "--credential", credential(cluster)
+
+
+def run_filter(log, words):
+    """Returns the exit code and the messages."""
+    done = subprocess.run([WALRUS, *map(str, log), *words], capture_output=True, text=True, timeout=PATIENCE_SECONDS)
+    return done.returncode, done.stderr
+
+
+def pipe_of(name):
+    return "pipe", name, f"{name}-piped", "cat"
+
+
+def worker_of(name):
+    """Unlike a pipe, it keeps no record beside its input."""
+    return "consume", "--output", f"{name}-piped2", "--exec", "cat", name
+
+
+def replace_after_pipe(node, name, successor):
+    """Renames a topic away with a line that its filters have not had. `successor` gets its name."""
+    node.walrus(*pipe_of(name))
+    node.walrus(*worker_of(name))
+    node.walrus("produce", name, input="unread\n")
+    node.walrus("topic", "rename", name, f"aside-{name}")
+    node.walrus("topic", "rename", successor, name)
+
+
 class Names(unittest.TestCase):
     """Each of three nodes has one of the three shards, so most calls go to another node."""
 
     @classmethod
     def setUpClass(cls):
         cls.cluster = cls.enterClassContext(Cluster(*FLAGS, WALRUS_MONITOR_CHECK_MS="100"))
+        cls.cluster.flags += ["--cluster-key", cls.cluster.key()]
         cls.one, cls.two, cls.three = cls.cluster.found()
         cls.one.walrus("topic", "create", "first")
         convert(cls.cluster, 3, "--copies", 1)
@@ -95,6 +126,15 @@ class Names(unittest.TestCase):
         for node in self.cluster.nodes:
             node.walrus("produce", name, input=f"{node.id}\n")
         self.assertEqual({(node.mount / name).read_text() for node in self.cluster.nodes}, {"1\n2\n3\n"})
+
+    def test_a_pipe_on_the_network_says_once_where_its_lines_are(self):
+        names, log = fill_each_shard(self.one, "left"), over_network(self.cluster)
+        replace_after_pipe(self.one, names[2], names[3])
+        code, messages = run_filter(log, pipe_of(names[2]))
+        self.assertEqual(code, 65, messages)
+        self.assertIn(f"renamed to 'aside-{names[2]}', which is no rotation: 1 unfinished entry", messages)
+        self.assertEqual(run_filter(log, pipe_of(names[2])), (0, ""))
+        self.assertEqual(self.one.walrus("cat", f"{names[2]}-piped"), numbered(names[2], 20) + numbered(names[3], 20))
 
     def test_one_of_several_creators_wins(self):
         def create(node):
@@ -160,12 +200,15 @@ class ShardDown(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.cluster = cls.enterClassContext(Cluster(*IMPATIENT, WALRUS_MONITOR_CHECK_MS="200"))
+        cls.cluster.flags += ["--cluster-key", cls.cluster.key()]
         cls.cluster.found(5)
         status = convert(cls.cluster, 2)
         names = fill_each_shard(cls.cluster.nodes[0], "t")
         cls.deleted = fill_each_shard(cls.cluster.nodes[0], "deleted")
         cls.nested = name_on_each_shard(cls.cluster.nodes[0], "space", "inner")[2]
         cls.up, cls.down = names[1], names[2]
+        cls.network = over_network(cls.cluster)
+        cls.prepare_pipes(cls.cluster.nodes[0])
         for name in cls.deleted.values():
             (cls.cluster.nodes[0].mount / name).unlink()
         insist(cls.cluster.nodes[0], "topic", "create", "orders", "--partitions", 2, done="exists")
@@ -179,6 +222,18 @@ class ShardDown(unittest.TestCase):
             node.kill()
         await_status(cls.stranger, lambda status: [s["health"] for s in status["shards"]] == ["ok", "unavailable"],
                      "the status shows the outage")
+
+    @classmethod
+    def prepare_pipes(cls, node):
+        """Both names and the outputs that the outage needs are on shard 1. One name has unread lines on shard 2."""
+        names, outputs = fill_each_shard(node, "left"), name_on_each_shard(node, "out")
+        cls.replaced, cls.rotated = names[2], fill_each_shard(node, "turned")[1]
+        node.walrus("topic", "rename", outputs[1], f"{cls.replaced}-piped2")
+        replace_after_pipe(node, cls.replaced, names[1])
+        node.walrus("topic", "rename", name_on_each_shard(node, "to")[1], f"{cls.rotated}-piped")
+        node.walrus(*pipe_of(cls.rotated))
+        node.walrus("topic", "rename", cls.rotated, f"{cls.rotated}.1")
+        node.walrus("produce", cls.rotated, input="later\n")
 
     def in_parallel(self, check, cases):
         """Most of these wait for a timeout."""
@@ -241,8 +296,8 @@ class ShardDown(unittest.TestCase):
         number, log = case
         name = f"new{number}"
         insist(self.stranger, "group", "create", name, done="exists")
-        self.assertEqual(run(WALRUS, "-D", log, "consume", "-g", name, "-n", 1, self.up), f"{self.up}-000\n")
-        run(WALRUS, "-D", log, "pipe", self.up, f"piped{number}", "cat")
+        self.assertEqual(run(WALRUS, *log, "consume", "-g", name, "-n", 1, self.up), f"{self.up}-000\n")
+        run(WALRUS, *log, "pipe", self.up, f"piped{number}", "cat")
         self.assertEqual(insist(self.stranger, "cat", f"piped{number}"), insist(self.stranger, "cat", self.up))
 
     def test_4_the_other_shard_works(self):
@@ -256,10 +311,18 @@ class ShardDown(unittest.TestCase):
         insist(self.stranger, "group", "create", "during", done="exists")
         self.assertIn("shard 2 is unavailable", self.stranger.attempt("group", "rm", "doomed").stderr)
         self.assertRegex(insist(self.survivor, "consume", "-g", "during", "-n", 1, self.up), rf"^{self.up}-00\d$")
-        self.in_parallel(self.check_new_readers, list(enumerate((self.stranger.data, self.stranger.mount,
-                                                                 self.survivor.data, self.survivor.mount))))
+        paths = self.stranger.data, self.stranger.mount, self.survivor.data, self.survivor.mount
+        self.in_parallel(self.check_new_readers, list(enumerate([*(("-D", path) for path in paths), self.network])))
         insist(self.stranger, "topic", "restore", self.deleted[1], done="exists")
         self.assertEqual(self.survivor.walrus("cat", self.deleted[1]), numbered(self.deleted[1], 20))
+
+    def test_4_a_filter_needs_the_other_shard_only_if_its_lines_may_be_there(self):
+        self.assertEqual(run_filter(self.network, pipe_of(self.rotated))[0], 0)
+        self.assertEqual(insist(self.stranger, "cat", f"{self.rotated}-piped"), numbered(self.rotated, 20) + "later\n")
+        for log in self.network, ("-D", self.stranger.data):
+            code, messages = run_filter([*log, "--remote-timeout", "5s"], worker_of(self.replaced))
+            self.assertNotIn(code, (0, 65), messages)
+            self.assertIn("shard 2 is unavailable", messages)
 
     def test_5_without_a_majority_of_the_directory_nothing_looks_missing(self):
         def check(name):
@@ -279,6 +342,10 @@ class ShardDown(unittest.TestCase):
         self.cluster.start_all(self.dead)
         await_balanced(self.cluster)
         self.assertRegex(insist(self.stranger, "consume", "-g", "during", "-n", 1, self.down), rf"^{self.down}-00\d$")
+        for words in pipe_of(self.replaced), worker_of(self.replaced):
+            code, messages = run_filter(self.network, words)
+            self.assertEqual(code, 65, messages)
+            self.assertIn(f"renamed to 'aside-{self.replaced}'", messages)
         insist(self.stranger, "group", "rm", "doomed", done="no group")
         insist(self.stranger, "topic", "restore", self.deleted[2], done="exists")
         self.assertEqual(self.dead[0].walrus("cat", self.deleted[2]), numbered(self.deleted[2], 20))
