@@ -8,7 +8,7 @@ const struct daily_command daily_commands[] = {
     {NULL, "topic ls", "walrus topic ls -l"},
     {NULL, "topic config", "walrus topic config web retention=age:30d,bytes:10G"},
     {NULL, "produce", "echo ann@example.com | walrus produce --sync mail"},
-    {NULL, "cat", "walrus cat -o yesterday:today --format '%I %s\\n' web"},
+    {NULL, "cat", "walrus cat --since 15m --format '%I %s\\n' web"},
     {NULL, "tail", "walrus tail -n 20 --follow web"},
     {NULL, "grep", NULL},
     {"Queues and pipelines", "group create", "walrus group create mailers --max-deliveries 3 --dead-letter failed"},

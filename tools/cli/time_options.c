@@ -104,6 +104,12 @@ uint64_t time_option_parse_past(const struct cli *cli, struct argp_state *state,
     return parse(cli, state, option, age + 1, &context);
 }
 
+void time_option_note_future(const struct cli *cli, uint64_t since_ns)
+{
+    if (since_ns > realtime_ns())
+        cli_note(cli, "the time of --since is in the future; for one before midnight, write 'yesterday 23:50'");
+}
+
 uint64_t time_option_parse_due(const struct cli *cli, struct argp_state *state, const char *option, const char *text)
 {
     const struct time_context context = {.now_ns = realtime_ns(), .looks_ahead = true};

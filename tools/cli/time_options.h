@@ -29,7 +29,10 @@ uint64_t time_option_parse(const struct cli *cli, struct argp_state *state, cons
 /* The same for a time in the past, which may be an age. The age may have a minus, as in `cat -o`, or none. */
 uint64_t time_option_parse_past(const struct cli *cli, struct argp_state *state, const char *option, const char *text);
 
-/* The same for the time at which jobs are due. It also warns about a time in the past. */
+/* Warns if the time of --since is in the future, for a command that does not wait for new entries. */
+void time_option_note_future(const struct cli *cli, uint64_t since_ns);
+
+/* Like time_option_parse(), for the time at which jobs are due. It also warns about a time in the past. */
 uint64_t time_option_parse_due(const struct cli *cli, struct argp_state *state, const char *option, const char *text);
 
 /* Retention by age or size does not wait for a job. Warns if it can remove a job that is due then. */

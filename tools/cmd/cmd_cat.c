@@ -9,9 +9,12 @@
 #include "tools/cli/time_options.h"
 #include "tools/cli/topic_choice.h"
 
+enum { KEY_SINCE = CLI_KEY_PRIVATE, KEY_UNTIL };
+
 struct cat {
     struct cli *cli;
     bool has_range;
+    bool has_period; /* the range comes from --since or --until */
     struct offset_range range;
     struct printing printing;
 };
@@ -42,16 +45,21 @@ static void take_range(struct cat *cat, const char *text, struct argp_state *sta
     cat->has_range = true;
 }
 
-/* Other programs that read logs have these options. argp refuses them afterwards, without a word about -o. */
-static void note_time_options(const struct cli *cli, int argc, char **argv)
+/* --since and --until are the two ends of a range of times. */
+static void take_time(struct cat *cat, struct offset *end, const char *option, const char *text,
+                      struct argp_state *state)
 {
-    for (int i = 1; i < argc && strcmp(argv[i], "--") != 0; i++) {
-        if (strncmp(argv[i], "--since", strlen("--since")) == 0 ||
-            strncmp(argv[i], "--until", strlen("--until")) == 0) {
-            cli_note(cli, "to read by time, use -o FROM or -o FROM:TO, such as -o -1h or -o yesterday:today");
-            return;
-        }
-    }
+    *end = (struct offset){.kind = OFFSET_TIME, .value = time_option_parse_past(cat->cli, state, option, text)};
+    cat->has_period = true;
+}
+
+static void finish_options(struct cat *cat, struct argp_state *state)
+{
+    if (cat->has_period && cat->has_range)
+        argp_error(state, "-o cannot be combined with --since or --until; it takes times too, as in -o 17:yesterday");
+    if (cat->has_period && cat->range.from.kind == OFFSET_TIME)
+        time_option_note_future(cat->cli, cat->range.from.value);
+    cat->has_range |= cat->has_period;
 }
 
 static error_t parse(int key, char *argument, struct argp_state *state)
@@ -65,6 +73,15 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         return 0;
     case 'g':
         cat->range.group = argument;
+        return 0;
+    case KEY_SINCE:
+        take_time(cat, &cat->range.from, "--since", argument, state);
+        return 0;
+    case KEY_UNTIL:
+        take_time(cat, &cat->range.to, "--until", argument, state);
+        return 0;
+    case ARGP_KEY_END:
+        finish_options(cat, state);
         return 0;
     default:
         return printing_parse(key, argument, state, &cat->printing);
@@ -138,17 +155,18 @@ static int run_cat(struct cli *cli, int argc, char **argv)
 {
     struct cat cat = {.cli = cli, .range = {.to = {.kind = OFFSET_END}}, .printing = {.count = UINT64_MAX}};
 
-    note_time_options(cli, argc, argv);
     cli_parse(cli, argc, argv, &cat);
     cli->only_reads = true;
     if (!cat.has_range && !cli->json && cat.printing.format == NULL && cat.printing.count == UINT64_MAX)
         return cli_on_streams(cli, cat_topic, &cat);
-    if (cat.has_range && is_search_by_time(&cat.range))
+    if (cat.has_period || (cat.has_range && is_search_by_time(&cat.range)))
         return cli_on_histories(cli, cat_topic, &cat);
     return cli_on_topics(cli, cat_topic, &cat);
 }
 
 static const struct argp_option cat_options[] = {
+    {"since", KEY_SINCE, "DATE", 0, "print the entries from this time on. DATE is " PAST_TIME_HELP, 0},
+    {"until", KEY_UNTIL, "DATE", 0, "print the entries before this time", 0},
     {"offset", 'o', "A[:B]", 0, "print from A up to, but not including, B. Each is " OFFSET_RANGE_HELP, 0},
     {"group", 'g', "GROUP", 0, "the group whose cursor `-o stored` uses (default: default)", 0},
     FORMAT_OPTION('f'),

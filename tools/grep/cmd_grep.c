@@ -8,7 +8,6 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "service/base/clock.h"
 #include "tools/cli/time_options.h"
 #include "tools/cmd/commands.h"
 #include "tools/grep/grep.h"
@@ -76,9 +75,8 @@ static void finish_options(struct grep *grep, struct argp_state *state)
     }
     if (!grep->has_pattern)
         argp_error(state, "missing argument: expected a pattern");
-    if (grep->tail.has_since && !grep->tail.follow && grep->tail.since_ns > realtime_ns())
-        cli_note(grep->tail.cli,
-                 "the time of --since is in the future; for one before midnight, write 'yesterday 23:50'");
+    if (grep->tail.has_since && !grep->tail.follow)
+        time_option_note_future(grep->tail.cli, grep->tail.since_ns);
     results->has_numbers &= results->kind <= RESULTS_MATCHES;
     /* The lines of the log may end with a carriage return too. */
     for (size_t at = 0; selection->pattern.program.is_line && at < grep->returned.length; at++) {

@@ -67,8 +67,10 @@ out_has "$(date -u -d "@${ms%???}" +%FT%T).${ms: -3}Z 2"
 # ---- a mistake names what was probably meant
 expect 64 "$WALRUS" tail -f '%I %s' pair
 err_has "give a format with --format"
-expect 64 "$WALRUS" cat --since=1h pair
-err_has "use -o FROM"
+expect 64 "$WALRUS" cat --since=1h -o 1 pair
+err_has "it takes times too"
+expect 0 "$WALRUS" cat --since tomorrow pair
+err_has "in the future"
 expect 64 "$WALRUS" restore
 err_has "backup DIR"
 expect 64 "$WALRUS" topic config pair topic_bytes_max=5M

@@ -49,10 +49,14 @@ class Features(MountTest):
             for form in ["web"], ["--merge", "-h"]:
                 self.assertTrue(self.lines("grep", "--since", since, "--until", until, "", *form) == parts[1])
             self.assertTrue(self.lines("cat", "-o", f"{since}:{until}", "web") == parts[1])
+            self.assertTrue(self.lines("cat", "--until", until, "--since", since, "web") == parts[1])
+            self.assertTrue(self.lines("cat", "--since", "1h", "-n", "30000", "web") == parts[0])
+            self.assertTrue(self.lines("cat", "--until", since, "web") == parts[0])
             self.assertTrue(self.lines("tail", "--since", until, "web") == parts[2])
             self.assertTrue(self.lines("cat", "-o", "29999", "-n", "30001", "web") == parts[0][-1:] + parts[1])
             self.lines("compress")
         self.lines("grep", "--since", until, "--until", since, "", "web", code=1)
+        self.assertEqual(self.lines("cat", "--since", until, "--until", since, "web"), [])
 
     def test_line_that_is_larger_than_a_chunk(self):
         lines = ["first", "a" * 3000000 + "b", *numbered("line", 30000).split(), "last"]

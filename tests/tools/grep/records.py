@@ -4,6 +4,7 @@ import gzip
 import itertools
 import json
 import os
+import pathlib
 import random
 import re
 import shlex
@@ -158,6 +159,15 @@ class Records(unittest.TestCase):
         for self.walrus in ways:
             self.compare_at_random(topics, EPISODES // 8)
 
+    @unittest.skipUnless(os.environ.get("WALRUS_TEST_CLUSTER"), "built without clusters")
+    def test_in_a_cluster(self):
+        cluster = self.enterContext(Cluster())
+        cluster.found()
+        leader = cluster.leader()
+        follower = next(node for node in cluster.nodes if node is not leader)
+        self.walrus = [str(WALRUS), "-D", str(follower.data)]
+        self.compare_at_random(self.fill(), EPISODES // 8)
+
     def test_record_at_the_limit(self):
         frames = [f"\tat frame {number} ".ljust(999, ".") for number in range(4400)]
         self.produce("app", STAMPS[0] + "INFO", STAMPS[0] + "ERROR", *frames[:4000])
@@ -178,6 +188,8 @@ class Records(unittest.TestCase):
             run(*self.walrus, "topic", "rename", "app", f"app.{2 - number}")
         self.produce("app", *traces[2])
         self.assertEqual(self.grep("-c", "--since", "1h", "frame", "app"), ["3"])
+        cat = subprocess.run([*self.walrus, "cat", "--since", "1h", "app"], capture_output=True, text=True, check=True)
+        self.assertTrue(cat.stdout.splitlines() == sum(traces, []))
         self.assertTrue(self.grep("-h", "--last", "2", "--since", "1h", "frame", "app") == traces[1] + traces[2])
 
         run(*self.walrus, "topic", "create", "orders", "--partitions", "2")
@@ -192,6 +204,16 @@ class Records(unittest.TestCase):
         run(*self.walrus, "produce", "--whole-file", "old.gz", f"{self.work}/old.gz")
         self.assertTrue(self.grep("ERROR 1", "old.gz") == traces[1])
         self.assertTrue(self.grep("--last", "1", "frame", "old.gz") == traces[2])
+
+    def test_damage_ends_a_record(self):
+        for lines in [STAMPS[0] + "first", "\tat a"], [STAMPS[0] + "victim"], ["\tat b", STAMPS[0] + "last", "\tat c"]:
+            self.produce("app", *lines)
+        segment, = pathlib.Path(self.work, "data").glob("segment-*")
+        with open(segment, "r+b") as file:
+            file.seek(segment.read_bytes().index(b"victim"))
+            file.write(b"damage")
+        self.assertEqual(self.grep("first", "app", code=65), [STAMPS[0] + "first", "\tat a"])
+        self.assertEqual(self.grep("--skip-damage", "at [bc]", "app"), ["\tat b", STAMPS[0] + "last", "\tat c"])
 
     def follow(self, *words):
         """Returns a function that waits until the command has printed these further lines, and no others."""
@@ -234,6 +256,16 @@ class Records(unittest.TestCase):
         self.produce("logs/a", "Caused by: it failed")
         for prints in everything, newest:
             prints(second, "\tat 1", "Caused by: it failed")
+
+    def test_follow_across_a_rotation(self):
+        self.serve()[1].start()
+        self.produce("app", STAMPS[0] + "old failed")
+        prints = self.follow("failed", "app")
+        prints(STAMPS[0] + "old failed")
+        self.produce("app", "\tat old")
+        run(*self.walrus, "topic", "rename", "app", "app.1")
+        self.produce("app", "a banner", STAMPS[0] + "new", "\tat failed")
+        prints("\tat old", STAMPS[0] + "new", "\tat failed")
 
     def test_options(self):
         self.produce("app", STAMPS[0] + "ERROR", "\tat a", "\tat b")
