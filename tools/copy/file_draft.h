@@ -28,6 +28,8 @@ struct draft {
     struct spot *live;
     const struct ledger_row *seeker; /* the row for which an heir is being tried */
     bool is_calm;                    /* its live file is the one of the last plan, so nothing was rotated since */
+    bool is_listed_whole;            /* with the directories below, and with no rotation meanwhile */
+    bool needs_whole_listing;        /* a file that the listing lacks could change this plan */
     bool has_doubt;                  /* a file is missing */
     bool has_unread;                 /* a file that cannot be read may be the missing one */
     uint64_t old_ns;                 /* rotations that were modified up to this time are from before the first start */

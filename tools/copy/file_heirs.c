@@ -29,7 +29,7 @@ static bool still_fits(struct planner *planner, struct draft *draft, struct ledg
     if (text.fit != FILE_FITS)
         return false;
     /* It may have been truncated and filled again, which only its copy can show. */
-    draft->plan->looks_below |= row->state <= ROW_IDLE && row->mark.offset < FILE_SMALL_BYTES;
+    draft->needs_whole_listing |= row->state <= ROW_IDLE && row->mark.offset < FILE_SMALL_BYTES;
     if (has_grown && row->uncounted == 0 && row->state <= ROW_ROTATED && !text.is_packed)
         return true;
     spot->has_same_bytes = row->state <= ROW_IDLE && status->size == row->size &&
@@ -144,7 +144,7 @@ static bool inherit(struct planner *planner, struct draft *draft, struct ledger_
     if (row->state == ROW_COPY && end.mark.offset != text.mark.offset)
         return false;
     /* The row's own file may have moved to a directory below, and this one may only begin like it. */
-    draft->plan->looks_below = true;
+    draft->needs_whole_listing = true;
     if (spot->owner != nullptr)
         draft_drop(planner, row_of(spot));
     if (row->file != 0)

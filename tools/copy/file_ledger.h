@@ -64,6 +64,14 @@ struct ledger_row {
     uint64_t page_sum;
 };
 
+/* What a plan notes about a log for the next plan. It is not stored. */
+struct log_notes {
+    uint64_t doubt_ns;    /* since when a file is missing without an explanation, or 0 */
+    uint64_t listing_sum; /* of what the listing has shown of its files */
+    unsigned retries;     /* how many plans in a row have asked for another listing */
+    bool needs_search;    /* the next listing must have the directories below the log's */
+};
+
 struct ledger_log {
     const char *path;
     const char *other_paths[2]; /* or null: where a link at `path` points, and its name in logrotate's olddir */
@@ -79,9 +87,10 @@ struct ledger_log {
     enum : uint8_t { FROM_START, FROM_NEW_FILES, FROM_END } begins; /* with --from-end: at a later or the first start */
     uint64_t since_ns;  /* the first start. For a place of 0.4.0, the time up to which its rotations are dealt with */
     uint64_t old_shape; /* for such a place, the name_shape() of its rotations, or 1 */
-    uint64_t doubt_ns;  /* from the last plan */
-    bool is_refused;    /* it is unread because of a conflict, so waiting for it is of no use */
-    bool is_searched;   /* the listing has the directories below the log's */
+    uint64_t olddir_ns; /* when the log's olddir was last changed, as read after the listing; or 0 */
+    struct log_notes notes;
+    bool is_refused;  /* it is unread because of a conflict, so waiting for it is of no use */
+    bool is_searched; /* the listing has the directories below the log's */
 };
 
 /* ---- the listing ---- */
@@ -187,10 +196,10 @@ struct plan_input {
 struct log_plan {
     struct ledger_row *rows;
     size_t row_count, row_capacity;
-    bool is_held;      /* the old rows stay, and nothing is sent */
-    bool is_unsure;    /* a look in a moment may tell more */
-    bool looks_below;  /* the next listing must have the directories below the log's */
-    uint64_t doubt_ns; /* since when a file is missing without an explanation, or 0 */
+    bool is_held;       /* the old rows stay, and nothing is sent */
+    bool is_unsure;     /* a look in a moment may tell more */
+    bool lacks_listing; /* that look need not wait */
+    struct log_notes notes;
 };
 
 enum report_kind : uint8_t {

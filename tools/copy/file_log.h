@@ -44,7 +44,7 @@ struct file_log {
     bool is_tried; /* the target was asked for its place */
     bool was_planned;
     unsigned refill_doubts;
-    bool is_held, is_unsure, looks_below;
+    bool is_held, is_unsure;
     uint64_t waits_ms;          /* since when a half line or a zero holds up the next lines, or 0 */
     uint64_t doubted_size;      /* of the file then */
     char ending[sizeof ".zst"]; /* with which an argument matches the path */

@@ -1,12 +1,14 @@
 #include "tools/copy/file_plan.h"
 
 #include "service/base/array.h"
+#include "service/base/crc.h"
 #include "service/base/invariant.h"
 #include "tools/copy/file_draft.h"
 
 constexpr uint64_t DOUBT_NS = FILE_SECOND_NS / 10; /* between the two looks that must miss a file */
 constexpr uint64_t GONE_S = 600;                   /* for which a row outlives its file */
 constexpr uint64_t ALL_GONE_S = 7 * 86'400;        /* if no file of the log can be read, as on a disk that is away */
+constexpr unsigned RETRIES_MAX = 4;                /* of a listing, so that a log that keeps changing is sent too */
 
 /* ---- rule 3: a copy waits while its original exists ---- */
 
@@ -156,7 +158,7 @@ static void order_rows(struct planner *planner, struct draft *draft)
     for (size_t i = 0; i < draft->plan->row_count; i++) {
         const struct spot *spot = rows[i].file != 0 ? spot_of(planner, &rows[i]) : nullptr;
 
-        draft->plan->looks_below |= is_new(&rows[i]);
+        draft->needs_whole_listing |= is_new(&rows[i]);
         if (spot == nullptr || spot->tie.kin == KIN_LIVE || name_is_temporary(path_of(spot)))
             continue;
         if (!is_new(&rows[i]))
@@ -222,7 +224,7 @@ static enum report_kind loss_of(const struct planner *planner, const struct draf
 
 static void judge_missing(struct planner *planner, struct draft *draft, struct ledger_row *row)
 {
-    draft->plan->looks_below = true;
+    draft->needs_whole_listing = true;
     if (expects_lines(row) && !name_is_temporary(draft->log->path) && !seems_to_have_stayed_empty(draft, row)) {
         draft->has_doubt = true;
         draft_report(planner, draft, loss_of(planner, draft, row), nullptr, (struct file_text){.mark = row->mark});
@@ -271,7 +273,7 @@ static void judge_present(struct planner *planner, struct draft *draft, struct l
     const bool is_related = is_tied(planner, spot, draft);
     const bool was_live = row->state <= ROW_IDLE;
 
-    draft->plan->looks_below |= spot->tie.kin < KIN_ROTATED;
+    draft->needs_whole_listing |= spot->tie.kin < KIN_ROTATED;
     if (row->state >= ROW_COPY)
         return;
     /* If a copy has taken the file's old row, the same bytes are sent again and nothing is missing. */
@@ -289,7 +291,7 @@ static void judge_present(struct planner *planner, struct draft *draft, struct l
         return;
     }
     row->state = ROW_ROTATED;
-    draft->plan->looks_below |= was_live;
+    draft->needs_whole_listing |= was_live;
     if (was_live && !is_deleted(spot) && !is_related)
         suspect_strangers(planner, draft, spot, MIN(since_ns, status->changed_ns));
     if (!was_live || !is_deleted(spot) || live == nullptr || row->mark.first_bytes == 0)
@@ -322,12 +324,35 @@ static void judge(struct planner *planner, struct draft *draft)
             draft_drop(planner, row);
     }
     /* A look can meet a rotation halfway, so a loss counts only if a later look agrees. */
-    plan->doubt_ns = !draft->has_doubt ? 0 : draft->log->doubt_ns != 0 ? draft->log->doubt_ns : now_ns;
-    if (draft->has_doubt && !file_has_rested(plan->doubt_ns, now_ns, DOUBT_NS))
+    const uint64_t doubt_ns = draft->log->notes.doubt_ns != 0 ? draft->log->notes.doubt_ns : now_ns;
+    plan->notes.doubt_ns = draft->has_doubt ? doubt_ns : 0;
+    if (draft->has_doubt && !file_has_rested(doubt_ns, now_ns, DOUBT_NS))
         hold(draft);
 }
 
 /* ---- the whole ---- */
+
+static void note_listed(struct planner *planner, const struct listed_file *file, struct file_tie tie)
+{
+    for (const struct listed_name *name = file->names; name != nullptr && tie.kin != KIN_NONE; name = name->next) {
+        if (!name->is_former)
+            planner->plan->logs[tie.log].notes.listing_sum +=
+                crc64_sum(file->status.id, name->path, strlen(name->path));
+    }
+}
+
+/*
+ * Directories are listed one after another, so a file that is rotated meanwhile can be missing or have an old name.
+ * That has not happened if the listing before has shown the same names. copytruncate changes no name in the log's
+ * directory, so the time of the olddir must be the same too.
+ */
+static bool is_listed_whole(const struct draft *draft)
+{
+    const struct log_notes *before = &draft->log->notes;
+
+    return draft->log->is_searched &&
+           (draft->plan->notes.listing_sum == before->listing_sum || before->retries >= RETRIES_MAX);
+}
 
 static void begin_draft(struct planner *planner, struct draft *draft)
 {
@@ -358,6 +383,7 @@ static void begin_draft(struct planner *planner, struct draft *draft)
             spot->owner = nullptr;
         }
     }
+    draft->is_listed_whole = is_listed_whole(draft);
     draft_follow_rows(planner, draft);
 }
 
@@ -373,7 +399,7 @@ static void check_origin(struct planner *planner, struct draft *draft)
     for (size_t i = 0; i < draft->plan->row_count; i++)
         draft_drop(planner, &draft->plan->rows[i]);
     draft->plan->is_held = true;
-    draft->plan->looks_below = draft->spots != nullptr;
+    draft->needs_whole_listing = draft->spots != nullptr;
     if (draft->spots != nullptr && draft->log->is_searched)
         draft_report(planner, draft, REPORT_FOREIGN, draft->spots, (struct file_text){});
 }
@@ -398,9 +424,13 @@ static void end_draft(struct draft *draft)
         is_wanted |= row->state <= ROW_IDLE || !row->is_finished;
     }
     plan->row_count = is_wanted ? plan->row_count : 0;
-    if (plan->looks_below && !draft->log->is_searched)
+    plan->lacks_listing = draft->needs_whole_listing && !draft->is_listed_whole;
+    if (plan->lacks_listing)
         hold(draft);
     plan->is_held |= draft->log->standing == LOG_UNREAD;
+    plan->notes.retries = plan->lacks_listing ? draft->log->notes.retries + 1 : 0;
+    plan->notes.needs_search = draft->needs_whole_listing || (plan->is_held && draft->log->notes.needs_search);
+    plan->notes.doubt_ns = plan->is_held ? plan->notes.doubt_ns : 0;
 }
 
 static void make(struct planner *planner, const struct file_ties *ties)
@@ -413,6 +443,8 @@ static void make(struct planner *planner, const struct file_ties *ties)
         struct spot *spot = &planner->spots[file->number - 1];
 
         *spot = (struct spot){file, own->near, .is_matched = own->is_matched};
+        note_listed(planner, file, own->near);
+        note_listed(planner, file, own->apart);
         if (spot->tie.kin != KIN_NONE) {
             struct draft *draft = &planner->drafts[spot->tie.log];
 
@@ -478,6 +510,7 @@ bool file_plan_make(const struct plan_input *input, struct file_plan *plan)
     planner.has_failed = ties == nullptr || planner.drafts == nullptr || planner.spots == nullptr ||
                          planner.sorted == nullptr || plan->logs == nullptr || !file_names_tie(input, ties);
     for (size_t i = 0; !planner.has_failed && i < input->log_count; i++) {
+        plan->logs[i].notes.listing_sum = input->logs[i].olddir_ns;
         planner.drafts[i] = (struct draft){&input->logs[i], &plan->logs[plan->log_count++]};
         planner.has_unread_log |= input->logs[i].standing == LOG_UNREAD && !input->logs[i].is_refused;
     }

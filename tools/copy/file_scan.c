@@ -1,6 +1,7 @@
 #include "tools/copy/file_scan.h"
 
 #include <ctype.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <sys/eventfd.h>
 #include <sys/param.h>
@@ -276,7 +277,7 @@ static void list_near_logs(struct file_source *source)
             continue;
         free((char *)log->ledger.other_paths[0]);
         log->ledger.other_paths[0] = name != nullptr && name->is_link ? target_of(log->path) : nullptr;
-        file_lister_add_near(&source->lister, log->path, log->looks_below);
+        file_lister_add_near(&source->lister, log->path, log->ledger.notes.needs_search);
         file_lister_add_near(&source->lister, log->directory, false);
         for (size_t i = 0; i < 2; i++) {
             if (log->ledger.other_paths[i] != nullptr)
@@ -419,18 +420,28 @@ static void take_plan(struct copier *copier, struct file_log **logs, struct file
 
         INVARIANT(log != nullptr);
         if (own->is_unsure)
-            file_scan_again(copier, !own->looks_below || log->ledger.is_searched);
+            file_scan_again(copier, !own->lacks_listing);
         if (own->is_held && own->is_unsure && copier->files->pauses >= PAUSES_MAX)
             cli_note(copier->cli, "%s: waits for the next run, because its files keep changing", log->route->name);
         log->is_held = own->is_held;
         log->is_unsure = own->is_unsure;
-        log->looks_below = own->looks_below || (own->is_held && log->looks_below);
-        log->ledger.doubt_ns = own->is_held ? own->doubt_ns : 0;
+        log->ledger.notes = own->notes;
         has_held_log |= own->is_unsure;
         if (!own->is_held)
             take_rows(copier->files, log, own);
     }
     hold_files(copier->files, has_held_log);
+}
+
+/* logrotate's rules may name it. Otherwise an earlier rotation shows it. */
+static uint64_t read_olddir_time(const struct file_log *log)
+{
+    const char *path = log->ledger.other_paths[1] != nullptr ? log->ledger.other_paths[1] : log->directory;
+    struct file_status status = {};
+    char directory[PATH_MAX];
+
+    (void)snprintf(directory, sizeof directory, "%.*s", (int)(basename(path) - path), path);
+    return path[0] != '\0' && file_status_read(AT_FDCWD, directory, 0, &status) == EISDIR ? status.changed_ns : 0;
 }
 
 /* What the plan needs to know besides the rows. False if the log is of no use to it. */
@@ -442,6 +453,7 @@ static bool describe(struct copier *copier, struct file_log *log, struct ledger_
     log->is_unplanned = false;
     log->ledger.is_searched = file_lister_has_searched(lister, log->path);
     *ledger = log->ledger;
+    ledger->olddir_ns = read_olddir_time(log);
     ledger->is_refused = log->route->state == COPIER_CONFLICT;
     ledger->since_ns = ledger->old_shape != 0 ? ledger->since_ns : argument->since_ns;
     ledger->begins = !copier->from_end ? FROM_START : argument->is_new ? FROM_END : FROM_NEW_FILES;

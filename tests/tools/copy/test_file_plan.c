@@ -1,10 +1,11 @@
 /*
  * The plan of `walrus copy --files` against a model of writers and rotators.
  *
- * Each log is rotated in one way, step by step, and a look can come between any two steps. The files are memfds with
- * made-up names, identities and times, and the real reader reads them. The sender stops after any number of lines, and
- * may then leave them uncounted, as after a kill. In the end each log's topic must have its lines once and in order, no
- * other topic may exist, and nothing may have been reported. A second test destroys unsent lines, and wants a report.
+ * Each log is rotated in one way, step by step, and a look can come between any two steps. Rotations can also come
+ * between the listings of the logs' directory and of their olddir. The files are memfds with made-up names, identities
+ * and times, and the real reader reads them. The sender stops after any number of lines, and may then leave them
+ * uncounted, as after a kill. In the end each log's topic must have its lines once and in order, no other topic may
+ * exist, and nothing may have been reported. A second test destroys unsent lines, and wants a report.
  *
  * An argument gives the number of episodes.
  */
@@ -38,6 +39,7 @@ enum way {
     DATE,
     DATE_PACK,
     OLDDIR,
+    TRUNCATE_OLDDIR,
     BY_TMP,
     RSYNC,
     WAYS
@@ -61,7 +63,8 @@ struct writer {
 static struct world {
     struct random_source random;
     uint64_t now_ns;
-    bool matches_all; /* the argument is the directory, and not the logs' names */
+    uint64_t olddir_ns; /* when a name in it has last changed */
+    bool matches_all;   /* the argument is the directory, and not the logs' names */
     bool follows;
     bool has_births; /* otherwise a new file of another log may get the identity of the last deleted one */
     uint64_t free_id;
@@ -124,6 +127,7 @@ static struct disk_file *find(const char *path)
         find(path)->path[0] = '\0';
     memcpy(file->path, path, sizeof path);
     status_of(file)->changed_ns = tick();
+    world.olddir_ns = strstr(path, "/old/") != nullptr ? world.now_ns : world.olddir_ns;
 }
 
 static struct disk_file *create(const char *path)
@@ -211,12 +215,20 @@ static bool pack(struct writer *writer, struct disk_file *plain, unsigned step)
     return step == 3;
 }
 
+static bool has_olddir(const struct writer *writer)
+{
+    return writer->way == OLDDIR || writer->way == TRUNCATE_OLDDIR;
+}
+
 /* True after the last step. */
 static bool rotate_by_copy(struct writer *writer, unsigned step)
 {
+    char base[2 * PATH_BYTES];
+
+    (void)snprintf(base, sizeof base, has_olddir(writer) ? "/l/old/%s" : "/l/%s", basename(writer->path));
     if (step == 0) {
-        shift(writer->path, writer->rotations);
-        name(writer->old = create(""), writer->way == RSYNC ? "/hidden" : "%s.1", writer->path);
+        shift(base, writer->rotations);
+        name(writer->old = create(""), writer->way == RSYNC ? "/hidden" : "%s.1", base);
     } else if (step < 3) {
         copy(writer->open, writer->old, false, step == 2);
     } else if (step == 3 && writer->way == RSYNC) {
@@ -234,7 +246,7 @@ static bool rotate_by_name(struct writer *writer, unsigned step)
     const int stem = (int)(strlen(writer->path) - strlen(".log"));
     char base[2 * PATH_BYTES];
 
-    (void)snprintf(base, sizeof base, writer->way == OLDDIR ? "/l/old/%s" : "/l/%s", basename(writer->path));
+    (void)snprintf(base, sizeof base, has_olddir(writer) ? "/l/old/%s" : "/l/%s", basename(writer->path));
     if (step == 0) {
         shift(base, writer->rotations);
         writer->old = writer->open;
@@ -268,7 +280,8 @@ static bool rotate_by_name(struct writer *writer, unsigned step)
 
 static void take_step(struct writer *writer)
 {
-    const bool copies = writer->way == TRUNCATE || writer->way == TRUNCATE_PACK || writer->way == RSYNC;
+    const bool copies = writer->way == TRUNCATE || writer->way == TRUNCATE_PACK || writer->way == TRUNCATE_OLDDIR ||
+                        writer->way == RSYNC;
 
     world.actor = writer;
     /* What is written between the end of a copy and the truncation is in no file. */
@@ -296,30 +309,57 @@ static void want_log(const char *path)
     world.log_count++;
 }
 
-static void list(struct file_listing *listing)
+static void list_directory(struct file_listing *listing, const char *directory)
 {
-    while (world.log_count > WRITERS && world.logs[world.log_count - 1].standing == LOG_NEW)
-        world.log_count--;
     const size_t first = random_below(&world.random, world.file_count);
+
     for (size_t i = 0; i < world.file_count; i++) {
         struct disk_file *file = &world.files[(first + i) % world.file_count];
         struct listed_file *listed = &file->source.listed;
 
-        if (strncmp(file->path, "/l/", strlen("/l/")) != 0)
+        if (strncmp(file->path, directory, strlen(directory)) != 0 ||
+            basename(file->path) != file->path + strlen(directory))
             continue;
         bool is_matched = world.matches_all;
         for (size_t k = 0; k < WRITERS; k++)
             is_matched |= strcmp(file->path, world.writers[k].path) == 0;
+        struct listed_name *other = listed->names;
         listed->names = calloc(1, sizeof *listed->names + PATH_BYTES);
-        *listed->names = (struct listed_name){.file = listed, is_matched ? NAME_MATCHED : NAME_NEAR};
+        *listed->names = (struct listed_name){.next = other, listed, is_matched ? NAME_MATCHED : NAME_NEAR};
         memcpy(listed->names->path, file->path, PATH_BYTES);
         HASH_ADD_KEYPTR(hh, listing->names, listed->names->path, strlen(file->path), listed->names);
+        if (is_matched)
+            want_log(file->path);
+        if (other != nullptr)
+            continue;
         /* NOLINTNEXTLINE(clang-analyzer-security.PointerSub): the table measures the offset of its handle */
         HASH_ADD(hh, listing->files, status.id, sizeof(uint64_t), listed);
         listed->number = HASH_COUNT(listing->files);
-        if (is_matched)
-            want_log(file->path);
     }
+}
+
+/* A torn listing has up to three rotations into the olddir between its two directories, which come in any order. */
+static void list(struct file_listing *listing, bool is_torn)
+{
+    static const char *const directories[] = {"/l/", "/l/old/"};
+    struct writer *writer = &world.writers[random_below(&world.random, WRITERS)];
+    const bool is_reversed = chance(50);
+
+    list_directory(listing, directories[is_reversed]);
+    const uint64_t rotations = writer->rotations + random_between(&world.random, 1, 3);
+    while (is_torn && has_olddir(writer) && writer->rotations < rotations)
+        take_step(writer);
+    list_directory(listing, directories[!is_reversed]);
+}
+
+static void free_listing(struct file_listing *listing)
+{
+    HASH_CLEAR(hh, listing->names);
+    for (struct listed_file *file = listing->files; file != nullptr; file = file->hh.next) {
+        for (struct listed_name *first; (first = file->names) != nullptr; free(first))
+            file->names = first->next;
+    }
+    HASH_CLEAR(hh, listing->files);
 }
 
 /* False if it has stopped early. */
@@ -358,12 +398,16 @@ static bool send_row(const struct file_listing *listing, struct ledger_row *row,
     return !stops && !is_killed;
 }
 
-static void look(bool may_stop)
+/* Returns whether the plan wants another listing at once. */
+static bool look_once(bool may_stop, bool is_torn)
 {
     struct file_listing listing = {};
     struct file_plan plan;
+    bool lacks_listing = false;
 
-    list(&listing);
+    list(&listing, is_torn);
+    for (size_t i = 0; i < WRITERS; i++)
+        world.logs[i].olddir_ns = world.writers[i].way == TRUNCATE_OLDDIR ? world.olddir_ns : 0;
     assert_true(file_plan_make(
         &(struct plan_input){world.logs, world.log_count, &listing, &file_texts_on_disk, tick(), world.follows},
         &plan));
@@ -375,7 +419,8 @@ static void look(bool may_stop)
         struct ledger_log *log = &world.logs[i];
         struct log_plan *own = &plan.logs[i];
 
-        log->doubt_ns = own->is_held ? own->doubt_ns : 0;
+        log->notes = own->notes;
+        lacks_listing |= own->lacks_listing;
         if (own->is_held || (own->row_count == 0 && log->standing == LOG_NEW))
             continue;
         free((void *)log->rows);
@@ -387,10 +432,20 @@ static void look(bool may_stop)
         own->rows = nullptr;
     }
     file_plan_free(&plan);
-    HASH_CLEAR(hh, listing.names);
-    for (struct listed_file *file = listing.files; file != nullptr; file = file->hh.next)
-        free(file->names);
-    HASH_CLEAR(hh, listing.files);
+    free_listing(&listing);
+    return lacks_listing;
+}
+
+/* The writers pause after a few listings, because the plan trusts a listing once it has asked for too many. */
+static void look(bool may_stop)
+{
+    while (world.log_count > WRITERS && world.logs[world.log_count - 1].standing == LOG_NEW)
+        world.log_count--;
+    for (unsigned i = 0; look_once(may_stop, may_stop && i < 3 && chance(20)); i++) {
+        assert_true(i < 10);
+        if (may_stop && i < 3 && chance(30))
+            take_step(&world.writers[random_below(&world.random, WRITERS)]);
+    }
 }
 
 /* ---- episodes ---- */
