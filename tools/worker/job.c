@@ -39,10 +39,15 @@ static uint64_t later_by(uint64_t time_ns, uint64_t duration_ns)
 
 /* ---- starting ---- */
 
+/* A worker can lose its terminal, but never gets one. */
 static bool has_terminal(void)
 {
-    int terminal = open("/dev/tty", O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    static bool has_none;
 
+    if (has_none)
+        return false;
+    const int terminal = open("/dev/tty", O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    has_none = terminal < 0 && errno == ENXIO;
     if (terminal >= 0)
         close(terminal);
     return terminal >= 0;
@@ -60,13 +65,16 @@ void job_identify(struct job *job)
     identity->own_session = job->limits.stop_ns > 0 || !has_terminal();
 }
 
-/* A handler must not run in the worker's memory. What the worker's caller has ignored stays so. */
+/*
+ * A handler must not run in the worker's memory. What the worker's caller has ignored stays so. Each signal costs a
+ * system call, and no real-time signal has a handler.
+ */
 static void reset_signals(const sigset_t *blocked)
 {
     const struct sigaction standard = {.sa_handler = SIG_DFL};
     struct sigaction action;
 
-    for (int number = 1; number < NSIG; number++) {
+    for (int number = 1; number < SIGRTMIN; number++) {
         if (sigaction(number, NULL, &action) == 0 && action.sa_handler != SIG_DFL && action.sa_handler != SIG_IGN)
             sigaction(number, &standard, NULL);
     }

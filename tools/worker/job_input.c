@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <poll.h>
 #include <string.h>
 #include <sys/ioctl.h>
@@ -136,7 +137,10 @@ static int open_pipe(struct job_input *input, struct feed *feed)
     input->fd = ends[0];
     if (is_batch || feed->first_bytes > PIPE_DEFAULT_BYTES)
         resize_pipe(ends[1], is_batch ? 1 : feed->first_bytes);
-    int failure = fcntl(ends[1], F_SETFL, O_NONBLOCK) != 0 ? errno : write_until(ends[1], feed, feed->first_bytes);
+    const bool fits_any_pipe = !is_batch && feed->first_bytes <= PIPE_BUF;
+    int failure = fits_any_pipe || fcntl(ends[1], F_SETFL, O_NONBLOCK) == 0
+                      ? write_until(ends[1], feed, feed->first_bytes)
+                      : errno;
     if (failure == EAGAIN || (failure == 0 && is_batch))
         failure = start_feeder(input, ends[1], feed);
     close(ends[1]);

@@ -336,9 +336,11 @@ static void follow_group_rate(struct worker *worker, const struct job_source *so
 /* Returns true if it has paused the slot. An attempt that cannot run any more does not wait. */
 static bool awaits_rate(struct worker *worker, struct worker_slot *slot)
 {
-    if (slot->origin.is_empty || cli_stop_signal() != 0 || job_daemon_is_lost(&worker->limits))
+    if (slot->origin.is_empty || cli_stop_signal() != 0)
         return false;
     follow_group_rate(worker, slot->origin.source);
+    if (worker->rate.entries == 0 || job_daemon_is_lost(&worker->limits))
+        return false;
     const uint64_t wait_ns = attempt_rate_spend(&worker->rate, slot_count_entries(slot));
     /* The wait must not use up the job's time. If the job is lost, the attempt says so. */
     if (wait_ns == 0 || secure_time(worker, slot, slot->attempt + 1, &(struct walrus_error){}) != WALRUS_OK)

@@ -139,4 +139,15 @@ for part in 0 1 2 3; do seq $((part * 50 + 1)) $((part * 50 + 50)) >>mnt/parts/$
 stage 0 -j 8 --dead-letter parts-dead --exec 'read -r n; [ $((n % 7)) != 0 ] || { sleep 0.05; exit 1; }; echo $n'
 same "$in: results" <(seq 200 | awk '$0 % 7') <(sort -n "mnt/$out")
 same "$in: dead letters" <(seq 7 7 200) <(sort -n mnt/parts-dead)
+
+# ---- a job costs the worker's main thread few system calls; waits do not count, because they depend on time ----
+count_calls() {
+    fresh "counted$1" "$1"
+    ASAN_OPTIONS=detect_leaks=0 setsid -w strace -o trace "$WALRUS" consume --exec true "$in"
+    grep -cE '^(sendmsg|openat|close|fcntl|pipe2|memfd_create|getpid|write|poll\(.*POLLRDHUP)' trace
+}
+if strace -o /dev/null true 2>/dev/null || leave_out "counting calls needs strace"; then
+    calls=$((($(count_calls 150) - $(count_calls 50)) / 100))
+    [ "$calls" -le 12 ] || fail "a job takes $calls system calls"
+fi
 finish
