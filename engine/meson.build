@@ -13,7 +13,7 @@ base = static_library('walrus-base', 'base/checksum.c', 'base/checksum_fold.c', 
   'base/siphash.c', 'base/stamp.c', 'base/system_clock.c', 'base/value_text.c',
   include_directories: [engine_private, engine_public], gnu_symbol_visibility: 'hidden', dependencies: [isal, threads])
 format = static_library('walrus-format', 'format/acknowledged_record.c', 'format/block_header.c', 'format/catalog_record.c', 'format/cursor_slot.c',
-  'format/entry_id.c', 'format/file_header.c', 'format/journal_frame.c', 'format/line_run.c', 'format/manifest.c', 'format/mark_record.c', 'format/metadata.c', 'format/name.c', 'format/not_before.c', 'format/note_record.c', 'format/pack_frame.c', 'format/pack_index.c', 'format/pack_sections.c', 'format/position_record.c', 'format/queue_record.c', 'format/record_header.c', 'format/record_run.c',
+  'format/entry_id.c', 'format/file_header.c', 'format/journal_frame.c', 'format/line_run.c', 'format/logged_time.c', 'format/manifest.c', 'format/mark_record.c', 'format/metadata.c', 'format/name.c', 'format/not_before.c', 'format/note_record.c', 'format/pack_frame.c', 'format/pack_index.c', 'format/pack_sections.c', 'format/position_record.c', 'format/queue_record.c', 'format/record_header.c', 'format/record_run.c',
   include_directories: [engine_private, engine_public], gnu_symbol_visibility: 'hidden', dependencies: zstd, link_with: base)
 io = static_library('walrus-io', 'io/cache_id.c', 'io/hard_links.c', 'io/held_files.c', 'io/io.c', 'io/io_changes.c', 'io/io_fd.c', 'io/io_mirror.c', 'io/io_mmap.c', 'io/io_overlay.c', 'io/io_sigbus.c', 'io/io_uring.c', 'io/lock_file.c',
   'io/ballast.c', 'io/drawing.c', 'io/freed_space.c', 'io/overwrite.c', 'io/own_space.c', 'io/populator.c', 'io/reserve_ahead.c', 'io/zero_fill.c',
@@ -53,6 +53,7 @@ api_sources = files(
   'api/api_jobs.c',
   'api/api_locks.c',
   'api/api_log.c',
+  'api/api_logged.c',
   'api/api_metadata.c',
   'api/api_names.c',
   'api/api_nonblock.c',

@@ -1,6 +1,7 @@
 /* api_append.c - appending: the limits, then one call down. */
 #include <walrus/walrus_calls.h>
 #include <walrus/walrus_lines.h>
+#include <walrus/walrus_logged.h>
 #include <walrus/walrus_metadata.h>
 
 #include <errno.h>
@@ -12,6 +13,7 @@
 #include "base/error.h"
 #include "base/probes.h"
 #include "base/stamp.h"
+#include "store/read/logged_index.h"
 #include "store/topic/eras.h"
 #include "store/write/append.h"
 #include "store/write/batch.h"
@@ -448,9 +450,10 @@ static enum walrus_code check_copies(const struct walrus_log *log, const struct 
     for (size_t i = 0; code == WALRUS_OK && i < copies->count; i++) {
         if (copies->times_ns[i] > INT64_MAX || metadata_has_mark(copies->metadata[i]))
             return error_set(error, WALRUS_E_INVALID, 0, "a copied entry has an invalid time or invalid metadata");
-        code = copies->metadata[i].length > 0
-                   ? check_metadata(log, copies->metadata[i], copies->entries[i].length, &bytes, error)
-                   : check_entry(copies->entries[i].data, copies->entries[i].length, error);
+        const struct walrus_slice entry = copies->entries[i];
+        code = copies->metadata[i].length > 0 && !walrus_logged_field_read(copies->metadata[i], &(uint64_t){})
+                   ? check_metadata(log, copies->metadata[i], entry.length, &bytes, error)
+                   : check_entry(entry.length > 0 ? entry.data : "", entry.length + copies->metadata[i].length, error);
     }
     return code;
 }
@@ -483,6 +486,20 @@ static bool takes_time(uint64_t own_ns, uint64_t before_ns)
     return own_ns <= before_ns && (before_ns - own_ns <= ERA_STEP_NS || own_ns < ERA_PLAUSIBLE_NS);
 }
 
+static enum walrus_code begin_logged_times(struct walrus_topic *topic, struct walrus_error *error)
+{
+    struct room_wanted wanted = {0};
+    enum walrus_code code = log_check_writable(topic->log, error);
+    if (code != WALRUS_OK)
+        return code;
+    if (!log_has_level(topic->log, 9))
+        return error_set(error, WALRUS_E_INVALID, 0, "logged times need cluster level 9");
+    do
+        code = logged_index_begin(topic, error);
+    while (api_retry_append(topic->log, &wanted, &code, error));
+    return code;
+}
+
 enum walrus_code walrus_copy_append(struct walrus_topic *topic, struct walrus_copies *copies,
                                     struct walrus_error *error)
 {
@@ -494,6 +511,8 @@ enum walrus_code walrus_copy_append(struct walrus_topic *topic, struct walrus_co
     copies->stored = (struct walrus_run){at.sequence, at.sequence};
     if (code != WALRUS_OK)
         return code;
+    if (copies->has_logged_times && (code = begin_logged_times(topic, &own)) != WALRUS_OK)
+        return topic_note_fault(topic, code, &own, error);
     /* With sync=each, all appends of the call share one sync. */
     struct walrus_pending *waiting = malloc((copies->count + 1) * sizeof(*waiting));
     size_t waiting_count = 0;
@@ -523,5 +542,7 @@ enum walrus_code walrus_copy_append(struct walrus_topic *topic, struct walrus_co
     }
     free(waiting);
     topic_wake(topic);
+    if (code == WALRUS_OK)
+        logged_index_add(topic, copies, at.copied - copies->copied);
     return topic_note_fault(topic, code, &own, error);
 }

@@ -527,6 +527,7 @@ enum walrus_code walrus_topic_info(struct walrus_topic *topic, struct walrus_top
     info->gone_entries = gaps_entries_between(&topic->gaps, info->first_sequence, info->next_sequence);
     info->gone_bytes = gaps_bytes_between(&topic->gaps, info->first_offset, info->next_offset);
     pthread_mutex_unlock(&topic->lock);
+    info->has_logged_times = atomic_load(&topic->has_logged_times); /* last, so that it holds for all those entries */
     if (info->durable_sequence > info->next_sequence)
         info->durable_sequence = info->next_sequence;
     return WALRUS_OK;

@@ -21,10 +21,11 @@
 #define FORMAT_DIRECTORIES 0x80u /* incompatible: namespaces may have settings, and groups an owner */
 #define FORMAT_RUNS 0x100u /* incompatible: the log of a catalog with this may have runs of lines */
 #define FORMAT_QUEUES 0x200u /* incompatible: a catalog with this may have topics that are queues */
+#define FORMAT_LOGGED_TIMES 0x400u /* incompatible: the packs of a log whose catalog has this may store steps */
 #define FORMAT_INCOMPATIBLE (FORMAT_SHARED_BATCHES | FORMAT_JOURNAL) /* what every new file has */
 #define FORMAT_KNOWN \
     (FORMAT_INCOMPATIBLE | FORMAT_DIRECTORIES | FORMAT_UNLINKED | FORMAT_METADATA | FORMAT_PARTITIONS | FORMAT_PACKS | \
-     FORMAT_RUNS | FORMAT_QUEUES)
+     FORMAT_LOGGED_TIMES | FORMAT_RUNS | FORMAT_QUEUES)
 
 enum file_kind {
     FILE_CATALOG = 1, FILE_SEGMENT, FILE_CURSORS, FILE_MARK, FILE_JOURNAL, FILE_ACKNOWLEDGED, FILE_QUEUE, FILE_NOTES

@@ -30,6 +30,7 @@ enum note_kind {
     NOTE_ERA = 15,      /* topic, the stored time at which an era begins: the clock's time, the sequence */
     NOTE_NONBLOCK = 16, /* group, topic: the first sequence, the time, the process; the program */
     NOTE_RATE = 20,     /* group, topic: 0; the deliveries of the last period, as a clean close has left them */
+    NOTE_LOGGED = 21,   /* topic, page: the topic's creation time; the bounds of the logged times in each span */
 };
 
 struct note_key {

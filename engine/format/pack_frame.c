@@ -77,8 +77,7 @@ static uint32_t stored_crc(const struct frame_origin *origin, const struct pack_
 
 static struct record_origin origin_of_records(const struct frame_origin *origin)
 {
-    struct record_origin records = {
-        .seed = origin->seed, .delimiter = NO_DELIMITER, .first_sequence = origin->first_sequence};
+    struct record_origin records = {origin->seed, NO_DELIMITER, origin->first_sequence, origin->stores_steps};
     if (origin->framing == WALRUS_FRAMING_LINE)
         records.delimiter = '\n';
     else if (origin->framing == WALRUS_FRAMING_NUL)

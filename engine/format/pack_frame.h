@@ -31,6 +31,7 @@ struct frame_origin {
     uint32_t seed; /* record_seed() of the block's salt */
     uint8_t framing;
     uint64_t first_sequence;
+    bool stores_steps; /* for frame_encode(): the log has FORMAT_LOGGED_TIMES */
 };
 
 /* The memory that encoding or decoding needs, allocated at the first use. One thread at a time may use it. */

@@ -2,6 +2,8 @@
 
 #include <string.h>
 
+#include <walrus/walrus_logged.h>
+
 #include "format/line_run.h"
 
 /* A record's shape is one byte. */
@@ -10,6 +12,15 @@
 #define SHAPE_EXTENDED 0x20U /* the record has an extension */
 #define SHAPE_EXPLICIT 0x40U /* an entry's length, or a mark's batch_commit, is stored instead of computed */
 #define SHAPE_RUN 0x80U      /* of an entry without the last two bits: its number of lines is stored */
+#define SHAPE_STEP (SHAPE_RUN | SHAPE_EXTENDED) /* both: no run, but an extension that is stored as a step */
+
+/* Such an extension is zeros and then a producer's time. */
+enum { AT_TIME_FIELD = LOGGED_EXTENSION_BYTES - LOGGED_FIELD_BYTES };
+
+static inline bool is_step(unsigned shape)
+{
+    return (shape & SHAPE_STEP) == SHAPE_STEP;
+}
 
 #define VARINT_BYTES_MAX 10U
 #define RECORDS_MAX (SECTIONS_PLAIN_MAX / RECORD_HEADER_BYTES)
@@ -70,6 +81,7 @@ struct outputs {
     uint8_t *lags;
     uint8_t *times;
     uint8_t *lengths;
+    uint64_t logged_ns; /* where the last step has led */
 };
 
 size_t sections_scratch_bytes(void)
@@ -126,11 +138,27 @@ static bool put_commit(struct outputs *out, const uint8_t *payload, size_t size,
     return is_explicit;
 }
 
+/* Returns false, having stored nothing, unless the extension can be stored as a step. */
+static bool put_step(struct outputs *out, const struct record_header *header, const uint8_t *extension)
+{
+    uint64_t time_ns;
+    uint64_t step;
+    if (record_extension_bytes(header) != LOGGED_EXTENSION_BYTES || !bytes_are_zero(extension, AT_TIME_FIELD) ||
+        !walrus_logged_field_read((struct walrus_slice){extension + AT_TIME_FIELD, LOGGED_FIELD_BYTES}, &time_ns) ||
+        !walrus_logged_step(out->logged_ns, time_ns, &step))
+        return false;
+    put_varint(&out->metadata, step);
+    out->logged_ns = time_ns;
+    return true;
+}
+
 static void put_record(struct outputs *out, const struct record_header *header, const uint8_t *body,
                        const struct prediction *next, const struct record_origin *origin)
 {
     unsigned shape = (header->kind - 1U) | (unsigned)header->flags << SHAPE_FLAGS_SHIFT;
-    if (header->extension_words > 0) {
+    if (origin->stores_steps && put_step(out, header, body)) {
+        shape |= SHAPE_STEP;
+    } else if (header->extension_words > 0) {
         shape |= SHAPE_EXTENDED;
         put_varint(&out->lengths, header->extension_words);
         put_bytes(&out->metadata, body, record_extension_bytes(header));
@@ -200,6 +228,7 @@ struct inputs {
     struct input metadata;
     struct input times;
     struct input lengths;
+    uint64_t logged_ns; /* where the last step has led */
 };
 
 static inline size_t bytes_left(const struct input *input)
@@ -280,10 +309,12 @@ static inline bool take_fields(struct inputs *in, unsigned shape, int delimiter,
     uint64_t length = 0;
     if (!take_varint(&in->times, &elapsed_ns))
         return false;
-    if ((shape & SHAPE_EXTENDED) && (!take_varint(&in->lengths, &words) || words > RECORD_EXTENSION_MAX / 8))
+    if (is_step(shape))
+        words = LOGGED_EXTENSION_BYTES / 8;
+    else if ((shape & SHAPE_EXTENDED) && (!take_varint(&in->lengths, &words) || words > RECORD_EXTENSION_MAX / 8))
         return false;
     header->kind = (uint8_t)((shape & SHAPE_KIND_MASK) + 1);
-    if (shape & SHAPE_RUN) {
+    if ((shape & SHAPE_STEP) == SHAPE_RUN) {
         if (!take_run_length(in, shape, delimiter, header, &length))
             return false;
     } else if (header->kind == RECORD_ENTRY) {
@@ -301,6 +332,17 @@ static inline bool take_fields(struct inputs *in, unsigned shape, int delimiter,
     return true;
 }
 
+static inline bool take_step(struct inputs *in, uint8_t *extension)
+{
+    uint64_t step;
+    if (!take_varint(&in->metadata, &step))
+        return false;
+    in->logged_ns = walrus_logged_after(in->logged_ns, step);
+    memset(extension, 0, AT_TIME_FIELD);
+    walrus_logged_field_write(in->logged_ns, extension + AT_TIME_FIELD);
+    return true;
+}
+
 /* Writes the extension and the payload, and sets their checksum. */
 static inline bool take_body(struct inputs *in, unsigned shape, int delimiter, const struct prediction *next,
                              const struct record_origin *origin, struct record_header *header, uint8_t *body)
@@ -309,7 +351,7 @@ static inline bool take_body(struct inputs *in, unsigned shape, int delimiter, c
     uint8_t *payload = body + extension_bytes;
     uint32_t crc = 0;
     if (extension_bytes > 0) {
-        if (!take_bytes(&in->metadata, body, extension_bytes))
+        if (!(is_step(shape) ? take_step(in, body) : take_bytes(&in->metadata, body, extension_bytes)))
             return false;
         crc = crc32c(0, body, extension_bytes);
     }
@@ -387,8 +429,9 @@ uint32_t sections_count_delimited(const struct frame_sections *sections)
         uint64_t words = 0;
         uint64_t count = is_entry;
         if ((is_entry && (shapes[i] & SHAPE_EXPLICIT)) ||
-            ((shapes[i] & SHAPE_EXTENDED) && !take_varint(&lengths, &words)) ||
-            ((shapes[i] & SHAPE_RUN) && (!take_varint(&lengths, &count) || count > RECORD_RUN_PAYLOAD_MAX + 1)))
+            ((shapes[i] & SHAPE_STEP) == SHAPE_EXTENDED && !take_varint(&lengths, &words)) ||
+            ((shapes[i] & SHAPE_STEP) == SHAPE_RUN &&
+             (!take_varint(&lengths, &count) || count > RECORD_RUN_PAYLOAD_MAX + 1)))
             return 0;
         entries += (uint32_t)count;
     }

@@ -17,6 +17,7 @@ struct record_origin {
     uint32_t seed;
     int delimiter; /* a byte, or NO_DELIMITER */
     uint64_t first_sequence;
+    bool stores_steps; /* for sections_split(): the log has FORMAT_LOGGED_TIMES */
 };
 
 enum section_name { SECTION_STREAM, SECTION_COLUMNS, SECTION_METADATA, SECTION_COUNT };

@@ -21,11 +21,16 @@ static inline uint32_t store_extension(struct walrus_slice metadata, uint8_t *ex
 {
     const uint8_t *bytes = metadata.data;
     size_t first = (metadata.length - 1) % 8 + 1; /* bytes of the first word; zeros precede them */
-    uint64_t word = 0;
-    for (size_t i = 0; i < first; i++)
+    uint64_t word = metadata.length >= 8 ? load_le64(bytes) << 8 * (8 - first) : 0;
+    for (size_t i = 0; metadata.length < 8 && i < first; i++)
         word = word >> 8 | (uint64_t)bytes[i] << 56;
     store_le64(extension, word);
     uint32_t crc = crc32c_4(crc32c_4(0, (uint32_t)word), (uint32_t)(word >> 32));
+    if (metadata.length - first == 8) { /* as for a logged time, which each line of a backlog has */
+        word = load_le64(bytes + first);
+        store_le64(extension + 8, word);
+        return crc32c_4(crc32c_4(crc, (uint32_t)word), (uint32_t)(word >> 32));
+    }
     return crc32c_copy(crc, extension + 8, bytes + first, metadata.length - first);
 }
 

@@ -15,14 +15,18 @@ void wire_put_block(struct buffer *wire, const void *bytes, size_t size)
     buffer_append(wire, bytes, size);
 }
 
+constexpr size_t VARINT_BYTES_MAX = 10;
+
 void wire_put_varint(struct buffer *wire, uint64_t value)
 {
-    uint8_t bytes[10];
+    uint8_t *bytes = buffer_reserve(wire, VARINT_BYTES_MAX);
     size_t length = 0;
+    if (bytes == NULL)
+        return;
     for (; value > 0x7f; value >>= 7)
         bytes[length++] = (uint8_t)(value | 0x80);
     bytes[length++] = (uint8_t)value;
-    buffer_append(wire, bytes, length);
+    wire->length += length;
 }
 
 const uint8_t *wire_take(struct wire_reader *reader, uint64_t size)
@@ -51,9 +55,10 @@ uint64_t wire_number(struct wire_reader *reader)
 uint64_t wire_varint(struct wire_reader *reader)
 {
     uint64_t value = 0;
-    for (unsigned shift = 0; shift < 64; shift += 7) {
-        const uint8_t *at = wire_take(reader, 1);
-        if (at == NULL || (shift == 63 && *at > 1))
+    for (unsigned shift = 0; shift < 64 && reader->left > 0 && !reader->failed; shift += 7) {
+        const uint8_t *at = reader->at++;
+        reader->left--;
+        if (shift == 63 && *at > 1)
             break;
         value |= (uint64_t)(*at & 0x7f) << shift;
         if (*at <= 0x7f)

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "service/base/clock.h"
+#include "service/core/logged_times.h"
 #include "service/core/backend.h"
 
 /* The listing reads each delayed job. */
@@ -80,7 +81,7 @@ enum walrus_code cursor_move_plan_pass(struct service_cursor *cursor, const stru
     if (offset->kind == OFFSET_END)
         place.sequence = info.next_sequence;
     else if (offset_resolve(offset, &(struct offset_origin){.now_ns = realtime_ns()}, &time_ns) == OFFSET_SEEK_TIME)
-        code = service_seek_time(move->topic, time_ns, &place, error);
+        code = service_seek_logged(move->topic, &info, time_ns, &place.sequence, error);
     move->is_to_end = offset->kind == OFFSET_END;
     if (move->is_to_end)
         move->from = info.first_sequence;

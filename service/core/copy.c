@@ -6,7 +6,10 @@
 #include <sys/param.h>
 #include <zstd.h>
 
+#include <walrus/walrus_logged.h>
+
 #include "service/base/clock.h"
+#include "service/base/invariant.h"
 #include "service/base/wire.h"
 #include "service/core/backend.h"
 
@@ -18,13 +21,14 @@
 
 void copy_load_clear(struct copy_load *load)
 {
-    load->count = load->last_ns = 0;
+    load->count = load->last_ns = load->logged_ns = 0;
+    load->has_logged_times = false;
     buffer_clear(&load->times);
     buffer_clear(&load->lengths);
     buffer_clear(&load->bytes);
 }
 
-void copy_load_add(struct copy_load *load, const struct walrus_entry *entry, struct walrus_slice metadata)
+static void add_with_metadata(struct copy_load *load, const struct walrus_entry *entry, struct walrus_slice metadata)
 {
     wire_put_varint(&load->times, entry->time_ns - load->last_ns);
     wire_put_varint(&load->lengths, 2 * (uint64_t)entry->length + (metadata.length > 0));
@@ -35,6 +39,37 @@ void copy_load_add(struct copy_load *load, const struct walrus_entry *entry, str
     buffer_append(&load->bytes, entry->data, entry->length);
     load->last_ns = entry->time_ns;
     load->count++;
+}
+
+void copy_load_add_logged(struct copy_load *load, const struct walrus_entry *entry, uint64_t logged_ns)
+{
+    uint8_t field[LOGGED_FIELD_BYTES];
+    uint64_t step;
+
+    INVARIANT(load->has_logged_times);
+    if (!walrus_logged_step(load->logged_ns, logged_ns, &step)) {
+        walrus_logged_field_write(logged_ns, field);
+        add_with_metadata(load, entry, (struct walrus_slice){field, sizeof field});
+        return;
+    }
+    wire_put_varint(&load->times, entry->time_ns - load->last_ns);
+    wire_put_varint(&load->times, step);
+    wire_put_varint(&load->lengths, 2 * (uint64_t)entry->length + 1);
+    wire_put_varint(&load->lengths, 0);
+    buffer_append(&load->bytes, entry->data, entry->length);
+    load->last_ns = entry->time_ns;
+    load->logged_ns = logged_ns;
+    load->count++;
+}
+
+void copy_load_add(struct copy_load *load, const struct walrus_entry *entry, struct walrus_slice metadata)
+{
+    uint64_t logged_ns;
+
+    if (load->has_logged_times && walrus_logged_field_read(metadata, &logged_ns))
+        copy_load_add_logged(load, entry, logged_ns);
+    else
+        add_with_metadata(load, entry, metadata);
 }
 
 void copy_load_free(struct copy_load *load)
@@ -94,7 +129,7 @@ enum walrus_code copy_load_seal(struct copy_load *load, bool packs, struct walru
     if (load->times.failed || load->lengths.failed || load->bytes.failed || load->slice.failed ||
         (packs && !pack(load)))
         return service_fail_memory(error, "copy entries");
-    load->flags = packs ? COPY_IS_PACKED : 0;
+    load->flags = (packs ? COPY_IS_PACKED : 0) | (load->has_logged_times ? COPY_HAS_LOGGED_TIMES : 0);
     return WALRUS_OK;
 }
 
@@ -157,9 +192,9 @@ static struct wire_reader read_head(const struct mutation *copy, uint64_t *entry
     struct wire_reader rest = reader_of(copy->count == 1 ? copy->slices[0] : (struct walrus_slice){0});
     *entry_count = wire_varint(&rest);
     *bytes = wire_varint(&rest);
-    rest.failed |=
-        *entry_count == 0 || *entry_count > COPY_ENTRIES_MAX ||
-        (copy->flags == COPY_IS_PACKED ? *bytes > PACKED_BYTES_MAX : copy->flags != 0 || *bytes != rest.left);
+    rest.failed |= *entry_count == 0 || *entry_count > COPY_ENTRIES_MAX ||
+                   (copy->flags & ~(unsigned)(COPY_IS_PACKED | COPY_HAS_LOGGED_TIMES)) != 0 ||
+                   ((copy->flags & COPY_IS_PACKED) != 0 ? *bytes > PACKED_BYTES_MAX : *bytes != rest.left);
     return rest;
 }
 
@@ -167,11 +202,18 @@ void copy_measure(const struct mutation *copy, uint64_t *entry_count, uint64_t *
 {
     if (read_head(copy, entry_count, bytes).failed)
         *entry_count = *bytes = 0;
+    if ((copy->flags & COPY_HAS_LOGGED_TIMES) != 0)
+        *bytes += *entry_count * LOGGED_EXTENSION_BYTES;
 }
 
-/* `slices` has room for the payloads and then the metadata. False if the columns are malformed. */
-static bool read_columns(struct wire_reader bytes, size_t count, struct walrus_slice *slices, uint64_t *times_ns)
+/*
+ * `slices` has room for the payloads and then the metadata. `fields` has room for the logged times, or is null if there
+ * are none. False if the columns are malformed.
+ */
+static bool read_columns(struct wire_reader bytes, size_t count, struct walrus_slice *slices, uint64_t *times_ns,
+                         uint8_t *fields)
 {
+    uint64_t logged_ns = 0;
     struct wire_reader times = reader_of(wire_block(&bytes));
     struct wire_reader lengths = reader_of(wire_block(&bytes));
     for (size_t i = 0; i < count; i++) {
@@ -180,6 +222,11 @@ static bool read_columns(struct wire_reader bytes, size_t count, struct walrus_s
         times_ns[i] = (i > 0 ? times_ns[i - 1] : 0) + wire_varint(&times);
         slices[count + i] = (struct walrus_slice){wire_take(&bytes, metadata_bytes), metadata_bytes};
         slices[i] = (struct walrus_slice){wire_take(&bytes, twice / 2), twice / 2};
+        if (fields != nullptr && twice % 2 != 0 && metadata_bytes == 0) {
+            logged_ns = walrus_logged_after(logged_ns, wire_varint(&times));
+            walrus_logged_field_write(logged_ns, fields + i * LOGGED_FIELD_BYTES);
+            slices[count + i] = (struct walrus_slice){fields + i * LOGGED_FIELD_BYTES, LOGGED_FIELD_BYTES};
+        }
     }
     return !times.failed && !lengths.failed && !bytes.failed && times.left + lengths.left + bytes.left == 0;
 }
@@ -191,21 +238,27 @@ static enum walrus_code append(const struct mutation *copy, struct walrus_topic 
     struct wire_reader columns = read_head(copy, &count, &size);
     if (columns.failed)
         return refuse(copy);
-    const bool is_packed = copy->flags == COPY_IS_PACKED;
-    struct walrus_slice *slices = malloc(count * (2 * sizeof *slices + sizeof(uint64_t)) + (is_packed ? size : 0));
+    const bool is_packed = (copy->flags & COPY_IS_PACKED) != 0;
+    const bool is_logged = (copy->flags & COPY_HAS_LOGGED_TIMES) != 0;
+    const size_t fields_bytes = is_logged ? count * LOGGED_FIELD_BYTES : 0;
+    struct walrus_slice *slices =
+        malloc(count * (2 * sizeof *slices + sizeof(uint64_t)) + fields_bytes + (is_packed ? size : 0));
     ZSTD_DCtx *unpacker = is_packed ? ZSTD_createDCtx() : NULL;
     enum walrus_code code;
     if (slices == NULL || (is_packed && unpacker == NULL)) {
         code = service_fail_memory(copy->result.error, "copy entries");
     } else {
         uint64_t *times_ns = (uint64_t *)(slices + 2 * count);
-        uint8_t *plain = (uint8_t *)(times_ns + count);
-        struct walrus_copies copies = {copy->id, copy->sequence, slices, slices + count, times_ns, count};
+        uint8_t *fields = (uint8_t *)(times_ns + count);
+        uint8_t *plain = fields + fields_bytes;
+        struct walrus_copies copies = {
+            copy->id, copy->sequence, slices, slices + count, times_ns, count, .has_logged_times = is_logged};
         if (is_packed)
             columns = (struct wire_reader){
                 plain, size, ZSTD_decompressDCtx(unpacker, plain, size, columns.at, columns.left) != size};
-        code = read_columns(columns, count, slices, times_ns) ? walrus_copy_append(topic, &copies, copy->result.error)
-                                                              : refuse(copy);
+        code = read_columns(columns, count, slices, times_ns, is_logged ? fields : nullptr)
+                   ? walrus_copy_append(topic, &copies, copy->result.error)
+                   : refuse(copy);
         *stored = copies.stored;
     }
     ZSTD_freeDCtx(unpacker);

@@ -8,6 +8,9 @@
  *  1. each entry's time less that of the one before, modulo 2^64;
  *  2. twice its payload's length, plus 1 if the length of its metadata follows;
  *  3. its metadata and its payload.
+ *
+ * With COPY_HAS_LOGGED_TIMES, a length of 0 stands for metadata that has only a producer's time. A step
+ * (walrus_logged.h) then follows the entry's time in the first column. It counts from the last such entry's, or from 0.
  */
 #ifndef WALRUS_SERVICE_COPY_H
 #define WALRUS_SERVICE_COPY_H
@@ -19,13 +22,15 @@
 
 #define COPY_ENTRIES_MAX 65536U /* of one request */
 
-enum copy_flags { COPY_MOVES = 1 << 0, COPY_IS_PACKED = 1 << 1 };
+enum copy_flags { COPY_MOVES = 1 << 0, COPY_IS_PACKED = 1 << 1, COPY_HAS_LOGGED_TIMES = 1 << 2 };
 
 /* Collects the entries of one request. Zero-initialize it, and end it with copy_load_free(). */
 struct copy_load {
     size_t count;
     uint64_t last_ns;
-    unsigned flags; /* of the request in `slice` */
+    bool has_logged_times; /* set it after copy_load_clear(), if the target's place says that it takes them */
+    uint64_t logged_ns;    /* where the last step has led */
+    unsigned flags;        /* of the request in `slice` */
     struct buffer times, lengths, bytes;
     struct buffer columns, slice;
     struct ZSTD_CCtx_s *packer;
@@ -33,6 +38,9 @@ struct copy_load {
 
 void copy_load_clear(struct copy_load *load);
 void copy_load_add(struct copy_load *load, const struct walrus_entry *entry, struct walrus_slice metadata);
+
+/* The same for an entry whose only metadata is its logged time. */
+void copy_load_add_logged(struct copy_load *load, const struct walrus_entry *entry, uint64_t logged_ns);
 
 /* Turns the entries into a request. `packs` is for a log on another machine. */
 enum walrus_code copy_load_seal(struct copy_load *load, bool packs, struct walrus_error *error);

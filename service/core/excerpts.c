@@ -42,7 +42,8 @@ static bool read_text(struct walrus_topic *topic, const struct walrus_topic_info
     const size_t entries_max = query->limits->max_entries;
     struct walrus_position start = {.sequence = info->first_sequence, .offset = info->first_offset};
     size_t got = 0;
-    if (bytes_max == 0 || info->gone_entries > 0 ||
+    const bool needs_times = query->start > 0 || (query->flags & EXCERPTS_WITH_TIMES) != 0;
+    if (bytes_max == 0 || info->gone_entries > 0 || (needs_times && info->has_logged_times) ||
         (query->start > 0 && !seek_since(topic, info, query->start, &start)) || start.sequence > info->next_sequence)
         return false;
     if (entries_max > 0 && info->next_sequence - start.sequence > entries_max &&

@@ -15,6 +15,7 @@
 #include <walrus/walrus_era.h>
 #include <walrus/walrus_group_topics.h>
 #include <walrus/walrus_lines.h>
+#include <walrus/walrus_logged.h>
 #include <walrus/walrus_metadata.h>
 #include <walrus/walrus_nonblock.h>
 #include <walrus/walrus_queue.h>
@@ -717,6 +718,10 @@ static enum walrus_code local_query(struct service *service, struct query *query
         return walrus_seek_time(topic, query->start, query->position, error);
     case QUERY_SEEK_IN_ERA:
         return walrus_seek_in_era(topic, query->count, query->start, query->position, error);
+    case QUERY_LOGGED:
+        return walrus_logged_find(topic,
+                                  (struct walrus_logged_search){query->start, query->count, query->id, query->flags},
+                                  query->visit, query->context, error);
     case QUERY_SKIP_DAMAGE:
         return walrus_skip_damage(topic, query->position, query->number, error);
     case QUERY_STREAM_AFTER:

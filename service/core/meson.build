@@ -15,6 +15,7 @@ service_sources += files(
   'job_rules.c',
   'lines.c',
   'local.c',
+  'logged_times.c',
   'mutation_codec.c',
   'namespace_removal.c',
   'name_watch.c',

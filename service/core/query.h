@@ -62,6 +62,7 @@ enum query_kind {
     QUERY_CALL_FIND = 54,   /* name: an id; start: where to look first. See walrus_call_find() */
     QUERY_LINES = 55,       /* QUERY_ENTRIES with joined lines; see walrus_read_lines() */
     QUERY_JOB_RULES = 56,   /* of a cursor, or of the group "default" on a topic; see job_rules.h */
+    QUERY_LOGGED = 57,      /* see walrus_logged_find(); start: the sequence; count and id: the two times */
     QUERY_KIND_END
 };
 
@@ -85,6 +86,7 @@ struct query {
     char *const *names; /* `count` of them */
     uint64_t start;     /* a sequence, an offset or a time */
     uint64_t count;
+    uint64_t id; /* a third number */
     const struct walrus_read_limits *limits;
     const struct walrus_topic_settings *settings;
     struct walrus_position *position; /* an argument, a result, or both */

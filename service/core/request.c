@@ -38,6 +38,7 @@ void request_from_query(struct operation_request *request, const struct query *q
                                                         .lease_ms = query->timeout_ms,
                                                         .sequence = query->start,
                                                         .count = query->count,
+                                                        .id = query->id,
                                                         .has_settings = query->settings != NULL},
                                           .names = query->names};
     request_set_operation(request, READ_OPERATION(query->kind));
@@ -65,6 +66,7 @@ struct query request_to_query(const struct operation_request *request)
                           .other_name = arguments->other_name,
                           .start = arguments->sequence,
                           .count = arguments->count,
+                          .id = arguments->id,
                           .limits = &arguments->limits,
                           .settings = arguments->has_settings ? &arguments->settings : NULL};
 }

@@ -62,9 +62,15 @@ TABLE(excerpt, 112);
 
 #define STRUCT struct walrus_copy_place
 static const struct row_field copy_place_fields[] = {
-    NUMBER(log_id), NUMBER(version), NUMBER(copied), NUMBER(last_ns), NUMBER(floor_ns), FLAG(is_open), CHARACTERS(text),
+    NUMBER(log_id),   NUMBER(version), NUMBER(copied),   NUMBER(last_ns),
+    NUMBER(floor_ns), FLAG(is_open),   CHARACTERS(text), FLAG(takes_logged_times),
 };
 TABLE(copy_place, 944);
+#undef STRUCT
+
+#define STRUCT struct walrus_piece
+static const struct row_field piece_fields[] = {NUMBER(first), NUMBER(end), NUMBER(oldest_s), NUMBER(newest_s)};
+TABLE(piece, 32);
 #undef STRUCT
 
 #define STRUCT struct walrus_log_info
@@ -150,12 +156,13 @@ static const struct row_field topic_info_fields[] = {
     NUMBER(sync_directory),
     NUMBER(retention_directory),
     FLAG(is_queue),
+    FLAG(has_logged_times),
 };
 TABLE(topic_info, 448);
 #undef STRUCT
 
 /* In a report, the last fields of the info follow the space. */
-#define INFO_FIELDS_AFTER_SPACE 4
+#define INFO_FIELDS_AFTER_SPACE 5
 static const struct row_type row_topic_info_of_report = {
     topic_info_fields, sizeof topic_info_fields / sizeof topic_info_fields[0] - INFO_FIELDS_AFTER_SPACE,
     sizeof(struct walrus_topic_info)};
@@ -165,7 +172,7 @@ static const struct row_field topic_report_fields[] = {
     NUMBER(space.disk_bytes), NUMBER(space.packed_bytes), NUMBER(space.plain_bytes),   NUMBER(space.waiting_bytes),
     FLAG(info.is_unique),     NUMBER(unique.ids),         NUMBER(unique.repeats),      NUMBER(waiting_letters),
     NUMBER(refusal_errno),    FLAG(ids_have_expired),     NUMBER(info.sync_directory), NUMBER(info.retention_directory),
-    FLAG(awaits_worker),      FLAG(info.is_queue),
+    FLAG(awaits_worker),      FLAG(info.is_queue),        FLAG(info.has_logged_times),
 };
 TABLE(topic_report, 512, .base = &row_topic_info_of_report);
 #undef STRUCT

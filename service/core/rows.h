@@ -9,7 +9,7 @@
 
 #include <walrus/walrus_copy.h>
 #include <walrus/walrus_directories.h>
-
+#include <walrus/walrus_logged.h>
 #include <walrus/walrus_queue.h>
 
 #include "service/base/wire.h"
@@ -28,7 +28,7 @@ struct row_type {
 extern const struct row_type row_blocks, row_broker, row_consistency, row_cursor, row_deleted, row_error, row_group,
     row_job, row_limits, row_log_info, row_node, row_number, row_offset, row_packing, row_queue, row_receipt,
     row_report, row_run, row_settings, row_extras, row_space, row_topic_info, row_topic_report, row_undo, row_unique,
-    row_worker, row_outcome, row_excerpt, row_holder, row_copy_place, row_directory, row_job_rules;
+    row_worker, row_outcome, row_excerpt, row_holder, row_copy_place, row_directory, row_job_rules, row_piece;
 
 /* Room for the result of any query. */
 union any_row {
@@ -55,6 +55,7 @@ union any_row {
     struct service_job job;
     struct topic_excerpt excerpt;
     struct outcome_row outcome;
+    struct walrus_piece piece;
 };
 
 void row_put(struct buffer *wire, const struct row_type *type, const void *row);

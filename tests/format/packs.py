@@ -9,6 +9,7 @@ PAGE, HEADER_MAX, FOOTER, ITEM, HEAD = 4096, 1152, 8, 32, 56
 FRAMES_MAX, PLAIN_MAX, STORED_MAX = 16384, 1 << 19, (1 << 19) + 64
 ENTRY, COMMIT_MARK, DURABLE_MARK, SHARED_MARK, RUN = 1, 2, 3, 4, 5
 IN_BATCH, EXTENDED, EXPLICIT, IS_RUN = 1, 0x20, 0x40, 0x80
+STEP, STEP_UNITS = EXTENDED | IS_RUN, (10**9, 10**6, 10**3, 1)
 BAD_BYTE = b"\xa5"
 
 
@@ -179,12 +180,19 @@ class Pack:
         shapes, lags, times = columns.take(count), columns.take(count), Input(columns.take(times_bytes))
         lengths = columns  # the rest of them
         records, batch = [], []  # batch: the header crc, entries and payload bytes of each record that waits for a mark
+        logged = 0
         for shape, lag in zip(shapes, lags):
             kind, flags = (shape & 3) + 1, shape >> 2 & 7
             time = (time + times.varint()) % 2**64
-            words = lengths.varint() if shape & EXTENDED else 0
-            require(words <= 8191)
-            extension, lines = metadata.take(8 * words), 1
+            if shape & STEP == STEP:
+                step = metadata.varint()
+                logged = (logged + (~(step >> 3) if step & 4 else step >> 3) * STEP_UNITS[step & 3]) % 2**64
+                shape, words, extension = shape & ~STEP, 2, struct.pack("<5xBHQ", 4, 8, logged)
+            else:
+                words = lengths.varint() if shape & EXTENDED else 0
+                require(words <= 8191)
+                extension = metadata.take(8 * words)
+            lines = 1
             if shape & IS_RUN:
                 require(shape & ~0x0c == IS_RUN and self.delimiter == b"\n")
                 words = lines = lengths.varint()

@@ -120,7 +120,8 @@ static void fuzz_sections(const uint8_t *data, size_t size)
     }
     uint8_t *plain = allocate(plain_bytes);
     static const int delimiters[] = {'\n', NO_DELIMITER, '\0'};
-    const struct record_origin records = {origin.seed, delimiters[origin.framing], origin.first_sequence};
+    const struct record_origin records = {origin.seed, delimiters[origin.framing], origin.first_sequence,
+                                          origin.stores_steps};
     if (sections_join(&records, &sections, plain, plain_bytes)) {
         static void *scratch;
         if (!scratch)
@@ -198,6 +199,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         coder = frame_coder_create();
     MUST(coder != NULL);
     origin.framing = (uint8_t)(data[0] / INPUT_KINDS % 3);
+    origin.stores_steps = data[0] / INPUT_KINDS / 3 % 2 == 0;
     fuzzers[data[0] % INPUT_KINDS](data + 1, size - 1);
     return 0;
 }

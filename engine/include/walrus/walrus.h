@@ -519,6 +519,7 @@ struct walrus_topic_info {
     uint64_t retention_bytes; /* the size limit of struct walrus_topic_extras, or 0 */
     uint32_t unique_ms;       /* the time of walrus_topic_set_unique(), or 0 */
     bool is_queue;            /* it has queue=yes, so the group "default" has the topic's own settings here */
+    bool has_logged_times;    /* `walrus copy --files` has given entries producer's times, by which commands search */
     struct walrus_unique_info unique;
     struct walrus_space space;
     /* If a setting is inherited from a namespace, so many bytes of the topic's name are its name. Otherwise 0. */

@@ -22,6 +22,7 @@ struct walrus_copy_place {
     uint64_t last_ns;  /* the time of the last of them; 0: unknown */
     uint64_t floor_ns; /* an entry that was older than this has got this time instead */
     bool is_open;
+    bool takes_logged_times; /* false on a replica below level 9 */
     char text[WALRUS_COPY_TEXT_MAX + 1];
 };
 
@@ -43,6 +44,7 @@ struct walrus_copies {
     const uint64_t *times_ns;
     size_t count;
     struct walrus_run stored; /* a result, also after a failure */
+    bool has_logged_times;    /* the topic gets them too; see walrus_logged.h */
 };
 
 /*

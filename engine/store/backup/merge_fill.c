@@ -192,7 +192,8 @@ static int encode_block(struct filler *filler, uint64_t used_bytes)
                                        .seed = filler->seed,
                                        .end_sequence = filler->next_sequence,
                                        .used_bytes = used_bytes,
-                                       .level = PACK_LEVEL};
+                                       .level = PACK_LEVEL,
+                                       .stores_steps = filler->merge->stores_steps};
     if (!filler->wants_pack || filler->header.block_bytes == BLOCK_ALIGNMENT)
         return PACK_SAVES_LITTLE;
     if (!filler->builder)

@@ -48,6 +48,7 @@ static bool read_catalog(struct merge *merge, const struct manifest_file *file)
     merge->may_pack = file->size >= FILE_HEADER_BYTES &&
                       file_header_decode(file->bytes, FILE_CATALOG, &header) == FILE_HEADER_OK &&
                       (header.incompatible & FORMAT_PACKS) != 0;
+    merge->stores_steps = merge->may_pack && (header.incompatible & FORMAT_LOGGED_TIMES) != 0;
     for (uint64_t at = FILE_HEADER_BYTES; at < file->size;) {
         size_t size = catalog_record_decode(file->bytes + at, file->size - at, merge->wanted.log_id, &record);
         struct merge_topic *topic = size > 0 ? find_topic(merge, record.node_id) : NULL;

@@ -104,8 +104,9 @@ struct merge {
     struct walrus_error *error;
     enum walrus_code source_code; /* of a failed read from the donor, which has filled `error` */
     struct io *io;
-    bool may_pack;   /* the result's catalog has FORMAT_PACKS */
-    bool compresses; /* and compression is on */
+    bool may_pack;     /* the result's catalog has FORMAT_PACKS */
+    bool stores_steps; /* it has FORMAT_LOGGED_TIMES too */
+    bool compresses;   /* and compression is on */
     struct manifest wanted;
     struct manifest donor;
     struct merge_topic *topics; /* as in `wanted` */

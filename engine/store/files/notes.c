@@ -201,7 +201,8 @@ uint64_t notes_digest(struct notes *notes)
     pthread_mutex_lock(&notes->lock);
     for (const struct stored_note *stored = notes->table; stored; stored = stored->hh.next) {
         if (stored->key.kind != NOTE_IDS && stored->key.kind != NOTE_COPY && stored->key.kind != NOTE_WORKERS &&
-            stored->key.kind != NOTE_FAILURES && stored->key.kind != NOTE_ERA && stored->key.kind != NOTE_NONBLOCK)
+            stored->key.kind != NOTE_FAILURES && stored->key.kind != NOTE_ERA && stored->key.kind != NOTE_NONBLOCK &&
+            stored->key.kind != NOTE_LOGGED)
             sum += crc32c(0, stored->record, note_record_length(stored->record));
     }
     pthread_mutex_unlock(&notes->lock);

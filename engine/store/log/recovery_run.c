@@ -490,7 +490,7 @@ enum walrus_code recovery_run(struct walrus_log *log, struct walrus_error *error
     if (rewrite) {
         uint32_t features = FORMAT_INCOMPATIBLE | (log->names.unlinked ? FORMAT_UNLINKED : 0) |
                             (recovery.has_partitions ? FORMAT_PARTITIONS : 0) |
-                            (log->catalog.features & (FORMAT_DIRECTORIES | FORMAT_QUEUES |
+                            (log->catalog.features & (FORMAT_DIRECTORIES | FORMAT_QUEUES | FORMAT_LOGGED_TIMES |
                                                       FORMAT_METADATA | FORMAT_PACKS | FORMAT_RUNS));
         code = catalog_rewrite(&log->catalog, features, emit_names, &recovery, error);
         /* Who wants to free space on a full disk has to open the log. What is not on record is found by its blocks. */

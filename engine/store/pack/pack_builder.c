@@ -295,7 +295,8 @@ int pack_builder_encode(struct pack_builder *builder, const struct pack_source *
         record_seed(header->salt) != source->seed || source->end_sequence <= header->first_sequence ||
         source->end_sequence - header->first_sequence > header->block_bytes)
         return PACK_UNSOUND;
-    builder->origin = (struct frame_origin){source->seed, header->framing, header->first_sequence};
+    builder->origin =
+        (struct frame_origin){source->seed, header->framing, header->first_sequence, source->stores_steps};
     int outcome = try_sample(builder);
     return outcome == PACK_READY ? encode_frames(builder) : outcome;
 }

@@ -33,6 +33,7 @@ struct pack_source {
     uint64_t end_sequence;
     uint64_t used_bytes; /* its records end at this place, or before */
     int level;
+    bool stores_steps;             /* the log has FORMAT_LOGGED_TIMES */
     const _Atomic unsigned *stops; /* NULL, or a count: while it is not 0, encoding ends with -ECANCELED */
     /* NULL, or what pack_builder_encode() calls after each frame */
     void (*after_frame)(void *context, const struct pack_progress *frame);

@@ -119,6 +119,7 @@ static int encode(struct pack_round *round, const struct block *block, uint64_t 
                                        .end_sequence = end_sequence,
                                        .used_bytes = atomic_load(&block->end_place),
                                        .level = level_for(block, hurries),
+                                       .stores_steps = catalog_has(&round->log->catalog, FORMAT_LOGGED_TIMES),
                                        .stops = pack_round_is_in_background(round) ? &packer->stops : NULL,
                                        .after_frame = may_rest ? pack_pace_after_frame : NULL,
                                        .context = round->pace};

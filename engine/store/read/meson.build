@@ -3,6 +3,7 @@ store_sources += files(
   'entries.c',
   'entry_window.c',
   'locate.c',
+  'logged_index.c',
   'long_entry.c',
   'plain_entries.c',
   'read.c',

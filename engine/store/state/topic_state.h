@@ -121,7 +121,7 @@ struct topic_writer {
     bool appended;        /* since open: a durable mark at close is worth its write */
     /* copy_place.h */
     uint64_t copy_version; /* of the place, while it is open; otherwise 0 */
-    bool has_unsaved_place;
+    bool has_unsaved_place; /* or another note that must be durable before the next entry */
     /* remains.h */
     bool may_have_remains; /* of an unfinished write, after the end; the tail is then NULL or empty */
     struct block *dropped; /* owned: the blocks that recovery found after the end, linked by next_gone */
@@ -285,6 +285,7 @@ struct walrus_topic {
     uint64_t slow_from_ns;          /* the topic's time when it began to go slowly (topic_now_locked()), */
     _Atomic uint64_t slow_since_ns; /* and the monotonic clock's; 0: it does not. Read anywhere */
     struct topic_eras eras;
+    _Atomic bool has_logged_times; /* read/logged_index.h; set before the first such entry, and never cleared */
     struct topic_sighting sighting;
     struct topic_age_cut age_cut;
     _Atomic uint64_t durable_sequence; /* changed under the lock, read anywhere; entries below survive power loss */

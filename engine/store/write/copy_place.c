@@ -93,7 +93,8 @@ void copy_place_find(struct walrus_topic *topic, struct walrus_copy_place *place
                                         .version = note.numbers[AT_VERSION],
                                         .copied = count_copied(&note, topic->writer.next_sequence),
                                         .floor_ns = note.numbers[AT_FLOOR],
-                                        .is_open = topic->writer.copy_version != 0};
+                                        .is_open = topic->writer.copy_version != 0,
+                                        .takes_logged_times = log_has_level(topic->log, 9)};
     if (eras_last(topic) > 0) /* an era rounds times up */
         place->floor_ns = UINT64_MAX;
     pthread_mutex_lock(&topic->lock);

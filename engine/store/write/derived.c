@@ -5,6 +5,7 @@
 #include <utlist.h>
 
 #include "base/error.h"
+#include "store/read/logged_index.h"
 #include "store/read/read.h"
 #include "store/read/seek.h"
 #include "store/state/log_state.h"
@@ -260,6 +261,8 @@ enum walrus_code derived_set_unique(struct walrus_topic *topic, uint32_t time_ms
 
 struct loading {
     struct walrus_topic **topics; /* by id; the table keeps them alive during recovery */
+    struct note_key *pages;       /* of NOTE_LOGGED */
+    size_t page_count;
     size_t topic_count;
     struct walrus_topic **incomplete;
     struct note_key *places; /* of copy_place.h */
@@ -371,6 +374,8 @@ static enum walrus_code replay_topics(struct walrus_log *log, struct loading *lo
     producers_forget_lost(log, end_of_topic, loading);
     for (size_t i = 0; code == WALRUS_OK && i < loading->place_count; i++)
         copy_place_load(log, loading->places[i].first, topic_with(loading, loading->places[i].first));
+    for (size_t i = 0; code == WALRUS_OK && i < loading->page_count; i++)
+        code = logged_index_load(log, loading->pages[i], topic_with(loading, loading->pages[i].first), error);
     for (size_t i = 0; code == WALRUS_OK && i < count; i++) {
         struct walrus_topic *topic = topic_with(loading, keys[i].first);
         if (topic)
@@ -389,15 +394,14 @@ enum walrus_code derived_load(struct walrus_log *log, bool has_damage, struct wa
     size_t count = 0;
     struct note_key *keys = notes_keys(&log->notes, NOTE_REPLAY, &count);
     loading.places = notes_keys(&log->notes, NOTE_COPY, &loading.place_count);
-    if (!keys || !loading.places || !producers_load(log, has_damage)) {
-        free(keys);
-        free(loading.places);
-        return error_system(error, -ENOMEM, "load the producers and ids");
-    }
-    enum walrus_code code = unique_load(log, error);
-    if (code == WALRUS_OK && (count > 0 || log->producers->by_use || loading.place_count > 0))
+    loading.pages = notes_keys(&log->notes, NOTE_LOGGED, &loading.page_count);
+    enum walrus_code code = keys && loading.places && loading.pages && producers_load(log, has_damage)
+                                ? unique_load(log, error)
+                                : error_system(error, -ENOMEM, "load the producers and ids");
+    if (code == WALRUS_OK && (count > 0 || log->producers->by_use || loading.place_count + loading.page_count > 0))
         code = replay_topics(log, &loading, keys, count, error);
     free(keys);
     free(loading.places);
+    free(loading.pages);
     return code;
 }

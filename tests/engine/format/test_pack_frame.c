@@ -8,6 +8,7 @@
 
 #include <cmocka.h>
 #include <walrus/walrus.h>
+#include <walrus/walrus_logged.h>
 
 #include "format/pack_frame.h"
 #include "format/record_header.h"
@@ -96,6 +97,13 @@ static void add_random_record(void)
     size_t letter_count = sizeof letters - random_below(&source, 3);
     for (size_t i = 0; i < record_extension_bytes(&next) + 200; i++)
         body[i] = letters[random_below(&source, letter_count)];
+    if (next.extension_words == 0 && random_percent(&source, 30)) {
+        next.extension_words = LOGGED_EXTENSION_BYTES / 8;
+        memset(body, 0, LOGGED_EXTENSION_BYTES);
+        walrus_logged_field_write((random_next(&source) >> random_below(&source, 64)) *
+                                      random_between(&source, 999, 1000),
+                                  body + LOGGED_EXTENSION_BYTES - LOGGED_FIELD_BYTES);
+    }
     if (random_percent(&source, 70)) {
         add_record(RECORD_ENTRY, body, random_below(&source, 200));
     } else if (random_percent(&source, 20)) {
@@ -178,6 +186,7 @@ static void records_of_every_shape_come_back(void **state)
     (void)state;
     for (unsigned round = 0; round < 300; round++) {
         begin((uint8_t)(round % 3));
+        origin.stores_steps = round % 2 == 0;
         for (uint64_t left = random_between(&source, 1, 60); left > 0; left--)
             add_random_record();
         assert_round_trip(METHOD_RECORDS);

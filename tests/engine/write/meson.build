@@ -11,6 +11,7 @@ on_memory += {
   'copy': files('test_copy.c'),
   'flags': files('test_flags.c'),
   'flusher': files('test_flusher.c'),
+  'logged': files('test_logged.c'),
   'metadata': files('test_metadata.c'),
   'producers': files('test_producers.c'),
   'runs': files('test_runs.c'),

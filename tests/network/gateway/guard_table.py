@@ -182,6 +182,7 @@ GUARDED = [
     Guard("SEEK_OFFSET", "read", READ, topic=TOPIC, start=0),
     Guard("SEEK_TIME", "read", READ, topic=TOPIC, start=0),
     Guard("SEEK_IN_ERA", "read", READ, topic=TOPIC, start=0, count=0),
+    Guard("LOGGED", "read", READ, topic=TOPIC, id=0, flags=0, start=0, count=0),
     Guard("CURSOR_PEEK", "read", READ, cursor=CURSOR, flags=0, limits=ONE_ENTRY),
     Guard("CURSOR_LIST", "read", READ, topic=TOPIC),
     Guard("CURSOR_REPORTS", "read", READ, topic=TOPIC),
