@@ -46,15 +46,31 @@ Rotated files are looked for in the log's directory and three levels below it, b
 that _/etc/logrotate.conf_ or _/etc/logrotate.d_ gives at the start. They go by the dates in their names, or else by their
 numbers or times. Archives can be gzip or zstd, or need the programs *xz*, *bzip2* or *lz4*.
 
-With *--from-end*, the command leaves out the lines that are there when an argument is first used for this target. Each line
-gets the time at which it was read. Half a line waits for its newline, unless its file is rotated or has rested for a day. Zeros
-before a line are dropped, and a line of more than 16 MiB becomes several entries. A file that is unreadable, binary, in UTF-16
-or with CR or NUL line ends is named, and the others go on. What a topic's name may not have, such as a first _@_, is written as
-%XX.
+With *--from-end*, the command leaves out the lines that are there when an argument is first used for this target. Half a line
+waits for its newline, unless its file is rotated or has rested for a day. Zeros before a line are dropped, and a line of more
+than 16 MiB becomes several entries. A file that is unreadable, binary, in UTF-16 or with CR or NUL line ends is named, and the
+others go on. What a topic's name may not have, such as a first _@_, is written as %XX.
 
 The command syncs a file before it sends its lines. With *--follow*, it keeps a deleted file open until it has rested for ten
 seconds, or for ten minutes while the target is down. It says so if a log's rotation is out of its sight. Where inotify reports
 nothing, as on NFS, it looks every two seconds.
+
+# TIMES OF LINES
+
+With *--files*, a line gets the time that it states, in one of the forms that *walrus-grep*(1) lists. Local times are in the zone
+of this command, so set TZ if the log has another. With *--arrival-time*, lines get the time of the copy instead.
+
+- A line without a time has that of the line before it. At the start of a file, it has the first time that follows.
+- A time counts only if the line can have been written then: not after the file's last write, and at most 30 minutes before the
+  copy last saw the file's end. So copy an old log as a file of its own, and do not append it to one that is being copied.
+- Any other line has the time of the file's last write.
+
+*grep*, *cat* and *tail* search, sort and print by these times, and find every line of a range, in whatever order the lines came.
+As an offset or a cursor, a time means the first line that was logged then or later, so older lines can follow it. Age limits and
+*walrus trim* go by the time of the copy, so a stated time never frees a line sooner or keeps it longer.
+
+The time is stored as the line's producer's time, which Kafka clients see too, and stays with it in backups and further copies. A
+target of 0.4.0, or a cluster below level 9, gets only the time of the copy.
 
 # FOLLOWING
 

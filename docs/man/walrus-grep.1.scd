@@ -19,8 +19,11 @@ reads each topic from its end. To number a line, *-n* must also read all earlier
 With *--since* or *--until*, a topic that you name also stands for its rotated topics, even deleted ones that can still be
 restored. They come first, and share its count and its *-m*. If you name one of its rotations too, as with _app.log\*_, none is added.
 
-A line has the time that the clock showed when it was logged, and *--since* and *--until* go by that. So a clock that was ahead or
-behind affects only the lines of that period. While a line's time is still in the future, *--merge* puts it where the clock was
+A line that *walrus copy --files* has copied has the time that it states; see *walrus-copy*(1). *--merge* and *--last* sort such
+lines within a topic too, unless they are less than a minute out of order.
+
+Any other line has the time that the clock showed at its append, and *--since* and *--until* go by that. So a clock that was ahead
+or behind affects only the lines of that period. While a line's time is still in the future, *--merge* puts it where the clock was
 corrected, and a *--since* after that moment skips it. If the clock was set back by less than a minute, or to a year before 2025,
 the times go on slowly from the line before, until the clock has caught up.
 

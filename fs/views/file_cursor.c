@@ -18,6 +18,7 @@
 #include "fs/transport/request.h"
 #include "service/base/buffer.h"
 #include "service/base/clock.h"
+#include "service/core/logged_times.h"
 #include "service/consumer/cursor_move.h"
 #include "service/core/handover.h"
 #include "service/parse/words.h"
@@ -95,11 +96,12 @@ static int check_retained(struct fs *fs, struct service_topic *topic, const stru
     return status;
 }
 
-static int find_time(struct fs *fs, struct service_topic *topic, uint64_t time_ns, uint64_t *sequence)
+static int find_time(struct fs *fs, struct service_topic *topic, const struct walrus_topic_info *info, uint64_t time_ns,
+                     uint64_t *sequence)
 {
     struct walrus_error error;
-    struct walrus_position position;
-    if (service_seek_time(topic, time_ns, &position, &error) != WALRUS_OK) {
+    struct walrus_position position = {};
+    if (service_seek_logged(topic, info, time_ns, &position.sequence, &error) != WALRUS_OK) {
         return fs_errno(fs, &error);
     }
     *sequence = position.sequence;
@@ -127,7 +129,7 @@ static int resolve(struct fs *fs, const struct offset *offset, struct cursor_mov
         move->is_to_end = true;
     }
     if (result == OFFSET_SEEK_TIME) {
-        return find_time(fs, topic, move->to, &move->to);
+        return find_time(fs, topic, &info, move->to, &move->to);
     }
     return result == OFFSET_FOUND ? 0 : ERANGE;
 }

@@ -230,6 +230,17 @@ class Calls:
         failure = self.run_program("walrus", [*other, *self.credential_words, "copy", "--to", self.log_words[1], topic])
         return failure or self.compare_copy(other, topic)
 
+    def copy_file(self, topic):
+        """Copies a plain file whose lines are out of order, and searches them by their times."""
+        path = f"{os.path.dirname(self.mount)}/{topic}"
+        if not os.path.exists(path):
+            with open(path, "w", encoding="ascii") as file:
+                file.writelines(f"2019-03-0{day}T10:00:00Z\n" for day in (5, 1, 3, 9, 4))
+        words = [*self.credential_words, "copy", "--files", "--to", self.log_words[1], path]
+        failure = self.run_program("walrus", words)
+        found = self.command(["grep", "--since", "2019-03-02", "--until", "2019-03-07", "Z", topic])
+        return failure or found == self.command(["grep", "0[345]T", topic]) != ""
+
     def copy_out(self, topic):
         with tempfile.TemporaryDirectory() as other:
             return self.command(["copy", "--to", other, topic]) or self.compare_copy(["-D", other], topic)

@@ -35,6 +35,7 @@ STEPS = {
         "cat": reads("TOPIC_CLOSE FRAMES EXCERPTS SEEK_IN_ERA"),
         "consume": changes("END_SESSION") + reads("NAME_HOLDERS"),
         "copy_in": changes("COPY") + reads("COPY_PLACE"),
+        "copy_file": reads("LOGGED"),
         "leave_job": changes("GIVE_BACK RELEASE"),
         "fail_job": changes("DEAD_LETTER") + reads("DELIVERIES GROUP_BACKOFF"),
         "describe": reads("CURSOR_REPORTS TOPIC_REPORTS TOPIC_SPACE GROUP_ORDERED TOPIC_RULE TOPIC_UNIQUE WORKERS"),

@@ -410,6 +410,11 @@ def copy_in(plan):
     return "root", "copy_in", ["copied", plan.lines()]
 
 
+@kind(1)
+def copy_file(_):
+    return "root", "copy_file", ["dated"]
+
+
 @kind(3)
 def copy_out(plan):
     return "root", "copy_out", [plan.topic()]

@@ -135,6 +135,7 @@ def streams():
     yield command("cat", "cat -o 6 a", gives="e7\nhalf\n")
     yield step("copy_out", "copy_out", "a", gives=True)
     yield step("copy_in", "copy_in", "copied", "e1\ne2~\n", gives=True)
+    yield step("copy_file", "copy_file", "dated", gives=True)
     yield command("consume", "consume -g g -n 2 a", user="app", topic="a", gives="e5\ne6\n")
     yield command("cursor_command", "cursor rm -g g a")
     yield command("cursor_command", "cursor rm --damaged")

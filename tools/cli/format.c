@@ -124,10 +124,10 @@ static void print_token(struct out *out, const struct entry_printer *printer, co
         out_printf(out, "%zu", payload.length);
         break;
     case 'T':
-        out_printf(out, "%" PRIu64, entry->time_ns / 1000000u);
+        out_printf(out, "%" PRIu64, printed_time_ns(printer, entry) / 1000000u);
         break;
     case 'I':
-        out_printf(out, "%.23sZ", time_text(entry->time_ns, time)); /* up to the milliseconds */
+        out_printf(out, "%.23sZ", time_text(printed_time_ns(printer, entry), time)); /* up to the milliseconds */
         break;
     case 'k':
     case 'K':
@@ -185,9 +185,11 @@ static int write_json(const char *data, size_t length, void *out)
 static bool print_json(struct out *out, const struct entry_printer *printer, const struct walrus_entry *entry)
 {
     static struct buffer line; /* keeps its memory from one entry to the next */
+    struct walrus_entry shown = *entry;
 
+    shown.time_ns = printed_time_ns(printer, entry);
     buffer_clear(&line);
-    json_begin_entry(&line, entry, false);
+    json_begin_entry(&line, &shown, false);
     if (printer->json_has_topic) {
         const size_t length = strlen(printer->topic);
 

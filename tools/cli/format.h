@@ -4,6 +4,8 @@
 #ifndef WALRUS_TOOLS_FORMAT_H
 #define WALRUS_TOOLS_FORMAT_H
 
+#include <walrus/walrus_logged.h>
+
 #include "tools/cli/output.h"
 
 /* The tokens, for --help texts. */
@@ -22,7 +24,14 @@ struct entry_printer {
     const char *format; /* NULL: payload and delimiter */
     enum walrus_framing framing;
     bool cleans_lines; /* see printed_payload() */
+    bool has_logged_times; /* as in the topic's info */
 };
+
+/* The time that the entry is shown and sorted by. */
+static inline uint64_t printed_time_ns(const struct entry_printer *printer, const struct walrus_entry *entry)
+{
+    return printer->has_logged_times ? walrus_entry_logged_ns(entry) : entry->time_ns;
+}
 
 /* Whether it prints each payload and a newline, so that it can also print lines that a read has joined. */
 static inline bool printer_is_plain(const struct entry_printer *printer)

@@ -4,18 +4,7 @@
 
 #include "service/base/clock.h"
 #include "service/consumer/consumer.h"
-
-/* The first entry not older than time_ns. */
-static enum walrus_code find_time(struct service_topic *topic, uint64_t time_ns, uint64_t *sequence,
-                                  struct walrus_error *error)
-{
-    struct walrus_position position = {0};
-    enum walrus_code code = service_seek_time(topic, time_ns, &position, error);
-
-    if (code == WALRUS_OK)
-        *sequence = position.sequence;
-    return code;
-}
+#include "service/core/logged_times.h"
 
 static enum walrus_code resolve(struct service_topic *topic, const struct walrus_topic_info *info,
                                 const struct offset *offset, const char *group, uint64_t base, uint64_t *sequence,
@@ -32,7 +21,7 @@ static enum walrus_code resolve(struct service_topic *topic, const struct walrus
     if (offset_needs_cursor(offset) && consumer_position(topic, group, &origin.stored, error) != WALRUS_OK)
         return error->code;
     if (offset_resolve(offset, &origin, sequence) == OFFSET_SEEK_TIME)
-        return find_time(topic, *sequence, sequence, error);
+        return service_seek_logged(topic, info, *sequence, sequence, error);
     if (offset->kind == OFFSET_SEQUENCE) /* not clipped: the caller refuses it */
         *sequence = offset->value;
     return WALRUS_OK;
@@ -50,8 +39,10 @@ int offset_range_resolve(const struct cli *cli, const struct topic_part *part, c
                          "each partition of '%s' has its own sequences; name one, such as '%s', or give start, end or "
                          "a time",
                          part->name, service_topic_name(topic));
-    if (service_topic_info(topic, &info, &error) != WALRUS_OK ||
-        resolve(topic, &info, &range->from, range->group, info.first_sequence, from, &error) != WALRUS_OK)
+    if (service_topic_info(topic, &info, &error) != WALRUS_OK)
+        return cli_fail_group(cli, &error);
+    info.has_logged_times &= !range->by_arrival;
+    if (resolve(topic, &info, &range->from, range->group, info.first_sequence, from, &error) != WALRUS_OK)
         return cli_fail_group(cli, &error);
     if (*from < info.first_sequence || *from > info.next_sequence)
         return cli_error(cli, CLI_USAGE,

@@ -22,6 +22,7 @@ struct offset_range {
     struct offset from;
     struct offset to;  /* the first entry that is not part of it */
     const char *group; /* whose cursor "stored" is; NULL: the default group's */
+    bool by_arrival;   /* times are those of the appends, also where the topic has logged times */
 };
 
 /*

@@ -3,6 +3,7 @@
 #include <sys/param.h>
 
 #include "service/core/backend.h"
+#include "service/core/logged_times.h"
 
 static enum walrus_code seek(struct service_topic *topic, uint64_t sequence, uint64_t time_ns, uint64_t *found,
                              struct walrus_error *error)
@@ -16,14 +17,18 @@ static enum walrus_code seek(struct service_topic *topic, uint64_t sequence, uin
     return code;
 }
 
-enum walrus_code period_find(struct service_topic *topic, struct period period, uint64_t from, uint64_t to,
-                             struct buffer *pieces, struct walrus_error *error)
+static bool needs_times(struct period period, uint64_t from, uint64_t to)
+{
+    return from < to && (period.since_ns > 0 || period.until_ns < UINT64_MAX || (period.by_era && to - from > 1));
+}
+
+static enum walrus_code find_in_eras(struct service_topic *topic, struct period period, uint64_t from, uint64_t to,
+                                     struct buffer *pieces, struct walrus_error *error)
 {
     enum walrus_code code = WALRUS_OK;
 
-    pieces->length = 0;
     for (uint64_t end = to; code == WALRUS_OK && from < to; from = end) {
-        if (period.since_ns > 0 || period.until_ns < UINT64_MAX || (period.by_era && to - from > 1))
+        if (needs_times(period, from, to))
             code = seek(topic, from, UINT64_MAX, &end, error);
         end = end > from ? end : to;
         struct period_piece piece = {from, end};
@@ -40,5 +45,32 @@ enum walrus_code period_find(struct service_topic *topic, struct period period, 
         else if (piece.from < piece.to)
             buffer_append(pieces, &piece, sizeof(piece));
     }
+    return code;
+}
+
+static enum walrus_code find_logged(struct service_topic *topic, struct period period, uint64_t from, uint64_t to,
+                                    struct buffer *pieces, struct walrus_error *error)
+{
+    const struct walrus_logged_search search = {from, period.since_ns, period.until_ns,
+                                                period.by_era ? WALRUS_PIECES_IN_ORDER : 0};
+    struct buffer found = {};
+    const enum walrus_code code = service_find_logged(topic, search, to, &found, error);
+    const struct walrus_piece *items = (const void *)found.bytes;
+
+    for (size_t i = 0; i < found.length / sizeof *items; i++)
+        buffer_append(pieces, &(struct period_piece){items[i].first, items[i].end}, sizeof(struct period_piece));
+    buffer_free(&found);
+    return code;
+}
+
+enum walrus_code period_find(struct service_topic *topic, struct period period, uint64_t from, uint64_t to,
+                             struct buffer *pieces, struct walrus_error *error)
+{
+    struct walrus_topic_info info = {};
+    enum walrus_code code = needs_times(period, from, to) ? service_topic_info(topic, &info, error) : WALRUS_OK;
+
+    pieces->length = 0;
+    if (code == WALRUS_OK)
+        code = (info.has_logged_times ? find_logged : find_in_eras)(topic, period, from, to, pieces, error);
     return pieces->failed ? service_fail_memory(error, "search by time") : code;
 }

@@ -1,6 +1,6 @@
 /*
  * period.h - finds the entries of a range of time. They are in one piece, unless the topic's clock was set back
- * (walrus_era.h).
+ * (walrus_era.h), or its lines were logged in another order (walrus_logged.h).
  */
 #ifndef WALRUS_TOOLS_PERIOD_H
 #define WALRUS_TOOLS_PERIOD_H
@@ -11,7 +11,7 @@
 struct period {
     uint64_t since_ns;
     uint64_t until_ns; /* the first time that is not part of it; UINT64_MAX: none */
-    bool by_era;       /* the times of a piece must not fall */
+    bool by_era;       /* the times of a piece must not fall, or for logged times, not by over a minute */
 };
 
 struct period_piece {

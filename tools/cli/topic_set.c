@@ -172,7 +172,7 @@ struct topic_part topic_set_part(const struct topic_set *set, uint32_t index)
 }
 
 struct entry_printer topic_part_printer(const struct topic_part *part, const struct cli *cli, const char *format,
-                                        enum walrus_framing framing)
+                                        const struct walrus_topic_info *info)
 {
     return (struct entry_printer){.topic = service_topic_name(part->topic),
                                   .is_partition = part->is_partition,
@@ -180,7 +180,8 @@ struct entry_printer topic_part_printer(const struct topic_part *part, const str
                                   .json = cli->json,
                                   .json_has_topic = part->is_one_of_several,
                                   .format = format,
-                                  .framing = framing};
+                                  .framing = info->settings.framing,
+                                  .has_logged_times = info->has_logged_times};
 }
 
 json_t *topic_part_json(const struct topic_part *part, json_t *object)

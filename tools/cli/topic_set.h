@@ -61,7 +61,7 @@ struct topic_part {
 struct topic_part topic_set_part(const struct topic_set *set, uint32_t index);
 
 struct entry_printer topic_part_printer(const struct topic_part *part, const struct cli *cli, const char *format,
-                                        enum walrus_framing framing);
+                                        const struct walrus_topic_info *info);
 
 /* Adds "partition" to the object of a partition, and returns the object. */
 json_t *topic_part_json(const struct topic_part *part, json_t *object);

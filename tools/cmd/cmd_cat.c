@@ -117,7 +117,7 @@ static int cat_topic(const struct topic_part *part, void *args)
         return cli_fail(cat->cli, &error, NULL);
     struct replay replay = {.cli = cat->cli,
                             .topic = topic,
-                            .printer = topic_part_printer(part, cat->cli, printing->format, info.settings.framing),
+                            .printer = topic_part_printer(part, cat->cli, printing->format, &info),
                             .skip_damage = printing->skip_damage};
     uint64_t to = info.next_sequence;
     topic_history_begin(&history, &info);

@@ -94,6 +94,7 @@ static int run_trim(struct cli *cli, int argc, char **argv)
 
     cli_parse(cli, argc, argv, &arguments);
     cli->only_reads = arguments.dry_run;
+    arguments.to.at.by_arrival = true; /* no line goes sooner because of a time that it states */
     if (check_time(cli, &arguments.to.at.from) != CLI_OK)
         return CLI_USAGE;
     return cli_on_topic(cli, cli->arguments[0], trim, &arguments);

@@ -202,7 +202,7 @@ static int open_cursor(struct intake *intake, struct intake_lane *lane)
     if ((!options->has_consistency && inherit_consistency(intake, &error) != WALRUS_OK) ||
         service_topic_info(lane->topic, &info, &error) != WALRUS_OK)
         return intake_fail(intake, &error);
-    lane->printer = topic_part_printer(&part, options->cli, options->printing.format, info.settings.framing);
+    lane->printer = topic_part_printer(&part, options->cli, options->printing.format, &info);
     const int refusal = check_use(intake, lane, info.settings.framing);
     if (refusal != CLI_OK)
         return refusal;

@@ -16,7 +16,7 @@
 
 #define FOLLOW_TIMEOUT "30s"
 
-enum { KEY_TO = CLI_KEY_PRIVATE, KEY_INTO, KEY_TO_CREDENTIAL, KEY_FILES, KEY_FROM_END, KEY_EXCLUDE };
+enum { KEY_TO = CLI_KEY_PRIVATE, KEY_INTO, KEY_TO_CREDENTIAL, KEY_FILES, KEY_FROM_END, KEY_ARRIVAL_TIME, KEY_EXCLUDE };
 
 /* ---- the logs ---- */
 
@@ -103,12 +103,16 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         command->copier.has_files = true;
     } else if (key == KEY_FROM_END) {
         command->copier.from_end = true;
+    } else if (key == KEY_ARRIVAL_TIME) {
+        command->copier.keeps_arrival = true;
     } else if (key == KEY_EXCLUDE) {
         for (size_t length = strlen(argument); length > 1 && argument[length - 1] == '/'; length--)
             argument[length - 1] = '\0';
         buffer_append(&command->copier.excluded, argument, strlen(argument) + 1);
     } else if (key == ARGP_KEY_END && command->copier.from_end && !command->copier.has_files) {
         argp_error(state, "--from-end needs --files; a topic is always copied whole");
+    } else if (key == ARGP_KEY_END && command->copier.keeps_arrival && !command->copier.has_files) {
+        argp_error(state, "--arrival-time needs --files; the entries of a topic keep their times");
     } else if (key == KEY_TO) {
         command->to = argument;
     } else if (key == KEY_TO_CREDENTIAL) {
@@ -136,6 +140,7 @@ static int run(struct cli *cli, int argc, char **argv)
     struct walrus_error error;
 
     copier->cli = cli;
+    copier->started_ns = realtime_ns();
     cli_parse(cli, argc, argv, &command);
     cli->only_reads = true;
     /* The arguments are paths in a mount only if they name topics. */
@@ -180,6 +185,7 @@ static const struct argp_option options[] = {
     {"follow", 'f', NULL, 0, "keep copying new entries and new topics, and wait whenever a log is down", 0},
     {"files", KEY_FILES, nullptr, 0, "copy the lines of plain files, directories and quoted patterns, not topics", 0},
     {"from-end", KEY_FROM_END, nullptr, 0, "with --files: at the first start, leave out the lines that are there", 0},
+    {"arrival-time", KEY_ARRIVAL_TIME, nullptr, 0, "with --files: give lines the time of the copy, not their own", 0},
     {"exclude", KEY_EXCLUDE, "GLOB", 0, "leave out the names that match; can be repeated", 0},
     {"to-credential", KEY_TO_CREDENTIAL, "FILE", 0, "the credential for --to, if -D is a server that needs another", 0},
     {0},
@@ -195,7 +201,7 @@ const struct command cmd_copy = {
     .arguments_max = COMMAND_ARGUMENTS_ANY,
     .doc = "Appends each entry of each TOPIC to the topic of the same name in another log, once and in order, with its "
            "time, key and headers. A directory stands for all topics below it. With --files, each line of each FILE "
-           "goes to a topic with its base name.\v"
+           "goes to a topic with its base name, and has the time that it states.\v"
            "Example: walrus copy --follow --to ./second logs\n"
            "To a server: walrus -D mnt copy --follow --to walrus://hub:8080 --credential web1.cred --into web1 logs\n"
            "Plain files: walrus copy --files --follow --to ./hub --into web1 '/var/log/nginx/*.log' /var/log/syslog\n"

@@ -71,6 +71,7 @@ struct route {
     uint64_t version; /* and `copied`: as in struct walrus_copy_place */
     uint64_t copied;
     bool is_open;
+    bool takes_logged_times;
     bool is_inherited; /* the place is that of a topic which has had the target's name before */
     bool has_place;    /* it has been read since the logs were opened */
     struct copy_place place;
@@ -97,6 +98,8 @@ struct copier {
     bool has_files; /* the source is not a log */
     bool is_pulled; /* the source is a server */
     bool from_end;
+    bool keeps_arrival; /* lines get no logged times */
+    uint64_t started_ns;
     struct buffer excluded; /* globs, as for name_is_excluded() */
     struct copy_argument *arguments;
     bool packs;       /* the target is on another machine */

@@ -187,6 +187,7 @@ static enum walrus_code fill_load(struct shipment *shipment, struct walrus_error
     struct walrus_entries *entries = &route->copier->entries;
 
     copy_load_clear(load);
+    load->has_logged_times = route->info->has_logged_times && route->takes_logged_times;
     while (position->sequence < end && load->bytes.length < COPY_LOAD_BYTES &&
            load->count + WALRUS_BATCH_ENTRIES_MAX <= COPY_ENTRIES_MAX) {
         const struct walrus_read_limits limits = {COPY_LOAD_BYTES,

@@ -155,6 +155,7 @@ static enum walrus_code read_place(struct route *route, const char *name, struct
     route->version = stored.version;
     route->copied = stored.copied;
     route->is_open = stored.is_open;
+    route->takes_logged_times = stored.takes_logged_times;
     if (route->version == 0 && (code = inherit_place(route, name, &stored, error)) != WALRUS_OK)
         return code;
     if (route->file != nullptr && (code = route->file->take_place(route, &stored, error)) != WALRUS_OK)

@@ -56,6 +56,7 @@ struct ledger_row {
     uint64_t gone_s;            /* when the file was found to be gone, or 0 */
     enum row_state state;
     bool is_finished; /* nothing of that size is left to send */
+    uint64_t seen_s;  /* when the copy last saw the file's end, so that later lines are not much older; or 0 */
 
     /* The rest is not stored. */
     struct file_mark ahead; /* if it has an offset: a later place, which the uncounted lines were on their way to */

@@ -4,6 +4,7 @@
 
 #include "tools/copy/file_ledger.h"
 #include "tools/copy/file_patterns.h"
+#include "tools/copy/file_times.h"
 
 constexpr size_t FILE_DIRECTORY_BYTES = 240;
 
@@ -44,6 +45,7 @@ struct file_log {
     bool is_tried; /* the target was asked for its place */
     bool was_planned;
     unsigned refill_doubts;
+    struct file_times times;
     bool is_held, is_unsure;
     uint64_t waits_ms;          /* since when a half line or a zero holds up the next lines, or 0 */
     uint64_t doubted_size;      /* of the file then */

@@ -12,6 +12,9 @@
 #include "tools/copy/copy_place.h"
 #include "tools/copy/file_unpacker.h"
 
+constexpr uint64_t LOOK_BACK_MIN = 4 << 10;
+constexpr uint64_t LOOK_BACK_MAX = 16 << 20;
+constexpr uint64_t LOOK_BACK_FACTOR = 16;
 constexpr size_t CHUNK_BYTES = 64 << 10;
 constexpr size_t SAMPLE_BYTES = 4096;  /* that tell text from binary data */
 constexpr size_t CONTROL_SHARE = 24;   /* random bytes have one control character in ten */
@@ -256,9 +259,29 @@ void file_mark_end(struct file_reader *reader, struct file_mark *mark, bool take
         continue;
 }
 
+/* Reads ever more of the text before the mark, until the times of the next lines are certain. */
+static void look_back(struct file_reader *reader, const struct file_mark *mark)
+{
+    /* An archive is unpacked anew for each step back. */
+    for (uint64_t bytes = reader->unpacker != nullptr ? LOOK_BACK_MAX : LOOK_BACK_MIN;; bytes *= LOOK_BACK_FACTOR) {
+        const uint64_t from = mark->offset - MIN(bytes, mark->offset - mark->start);
+        struct walrus_slice text = read_text(reader, from, mark->offset - from);
+        const char *newline = from > mark->start && text.length > 0 ? memchr(text.data, '\n', text.length) : nullptr;
+
+        if (newline != nullptr)
+            text = (struct walrus_slice){newline + 1, text.length - (size_t)(newline + 1 - (const char *)text.data)};
+        if (file_times_resume(reader->times, text) || from == mark->start || bytes >= LOOK_BACK_MAX)
+            return;
+    }
+}
+
 size_t file_take_lines(struct file_reader *reader, struct file_mark *mark, uint64_t most, bool takes_rest,
                        struct copy_load *load)
 {
+    struct file_times *times = load != nullptr ? reader->times : nullptr;
+
+    if (times != nullptr && mark->offset > mark->start && mark->offset != times->offset)
+        look_back(reader, mark);
     const uint64_t offset = skip_zeros(reader, mark->offset);
     struct walrus_slice text = read_text(reader, offset, COPY_LOAD_BYTES);
     struct walrus_entry line = {.time_ns = realtime_ns()};
@@ -278,6 +301,10 @@ size_t file_take_lines(struct file_reader *reader, struct file_mark *mark, uint6
         takes_rest &= length == text.length;
         text.length = length;
     }
+    if (times != nullptr && mark->offset == mark->start)
+        file_times_start(times, text);
+    if (times != nullptr)
+        load->has_logged_times = true;
     for (size_t at = 0; count < most && at < text.length; at += count_zeros(bytes + at, text.length - at)) {
         const char *newline = memchr(bytes + at, '\n', text.length - at);
 
@@ -287,12 +314,16 @@ size_t file_take_lines(struct file_reader *reader, struct file_mark *mark, uint6
         line.data = bytes + at;
         line.length = newline != nullptr ? (size_t)(newline - bytes) - at : MIN(text.length, FILE_LINE_MAX);
         reader->has_cut |= newline == nullptr && text.length > FILE_LINE_MAX;
-        if (load != nullptr)
+        if (times != nullptr)
+            copy_load_add_logged(load, &line, file_times_next(times, line.data, line.length));
+        else if (load != nullptr)
             copy_load_add(load, &line, (struct walrus_slice){});
         at += line.length + (newline != nullptr);
         mark->offset = offset + at;
         count++;
     }
+    if (times != nullptr)
+        times->offset = mark->offset;
     if (count > 0) {
         mark->sum = sum_without_zeros(mark->sum, bytes, mark->offset - offset);
         (void)sum_tail(reader, mark, &mark->tail_sum);

@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 
 #include "tools/copy/file_ledger.h"
+#include "tools/copy/file_times.h"
 
 constexpr size_t FILE_LINE_MAX = 16 << 20; /* a longer line becomes several entries */
 
@@ -35,6 +36,7 @@ struct file_reader {
     struct buffer window;
     uint64_t window_offset;    /* in the text of a compressed file */
     struct unpacker *unpacker; /* null for a plain file */
+    struct file_times *times;  /* if it is set, the lines of a load get logged times */
 };
 
 /* The size is the present one. Sets `error` to ESTALE if another file has the name by now. Always close it. */

@@ -1,6 +1,7 @@
 #include "tools/copy/file_route.h"
 
 #include <sys/eventfd.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "service/base/clock.h"
@@ -11,10 +12,11 @@
 #include "tools/copy/file_scan.h"
 #include "tools/copy/file_store.h"
 
-constexpr uint64_t WAIT_MS = 1500;                  /* for which a half line or a zero may hold up later lines */
-constexpr uint64_t LINGER_NS = 10 * FILE_SECOND_NS; /* after which a single run mentions a half line */
-constexpr uint64_t BANNER_BYTES = 4096;             /* that each file of a log may begin with */
-constexpr unsigned DOUBTS_MAX = 2;                  /* in a row, so that a busy file is sent in the end */
+constexpr uint64_t WAIT_MS = 1500;                   /* for which a half line or a zero may hold up later lines */
+constexpr uint64_t LINGER_NS = 10 * FILE_SECOND_NS;  /* after which a single run mentions a half line */
+constexpr uint64_t LOADING_NS = 60 * FILE_SECOND_NS; /* for which a backlog may pause while it is written */
+constexpr uint64_t BANNER_BYTES = 4096;              /* that each file of a log may begin with */
+constexpr unsigned DOUBTS_MAX = 2;                   /* in a row, so that a busy file is sent in the end */
 
 /* The work on one file. */
 struct visit {
@@ -46,6 +48,22 @@ static bool may_be_refilled(struct route *route, const struct ledger_row *row)
     /* This takes the events on which the loop would wake. */
     (void)eventfd_write(route->copier->wake_fd, 1);
     return file_scan_is_due(route->copier);
+}
+
+/*
+ * Call it if the file had no bytes after the row's mark at `now_ns`. A follower also sees each end of an old log that
+ * is still being copied or unpacked into its directory, and those say nothing about the lines that follow.
+ */
+static void note_end(const struct route *route, struct ledger_row *row, const struct file_status *status,
+                     uint64_t now_ns)
+{
+    const struct file_times *times = &route->file->times;
+    const bool is_current = times->serial == row->serial && file_times_are_current(times);
+    const bool may_be_loading = row->seen_s == 0 && status->born_ns > route->copier->started_ns && !is_current &&
+                                !file_has_rested(status->changed_ns, now_ns, LOADING_NS);
+
+    if (!may_be_loading)
+        row->seen_s = now_ns / FILE_SECOND_NS;
 }
 
 /* ---- one file ---- */
@@ -174,7 +192,12 @@ static enum walrus_code send_file(struct visit *visit, bool is_left, bool *stops
     const struct ledger_row before = *row;
     enum walrus_code code = WALRUS_OK;
 
+    const bool has_grown = reader->size != status->size;
     reader->size = status->size;
+    if (route->takes_logged_times && !route->copier->keeps_arrival) {
+        reader->times = &log->times;
+        file_times_begin(reader->times, row->serial, status->modified_ns, row->seen_s);
+    }
     visit->takes_rest = reader->unpacker != nullptr || (is_over && has_rested) ||
                         file_has_rested(status->modified_ns, now_ns, FILE_DAY_NS);
     /* On NFS, bytes that are still on their way read as zeros. */
@@ -205,6 +228,8 @@ static enum walrus_code send_file(struct visit *visit, bool is_left, bool *stops
         reader->error == EBADMSG ||
         (reader->error == 0 && (row->mark.offset == status->size || (visit->takes_rest && !reader->has_met_zero)));
     route->is_unsettled |= row->is_finished;
+    if (row->is_finished && reader->unpacker == nullptr)
+        note_end(route, row, status, has_grown ? MIN(status->modified_ns, now_ns) : now_ns);
     if (reader->has_met_zero && reader->trusted_size > 0)
         log->waits_ms = 0;
     if (!row->is_finished && reader->error == 0 && (reader->has_met_zero || is_over))
@@ -225,13 +250,15 @@ static bool measure_files(struct route *route, struct file_lister *lister)
 {
     struct file_log *log = route->file;
 
-    for (const struct ledger_row *row = log->ledger.rows + log->ledger.row_count; row > log->ledger.rows;) {
+    for (struct ledger_row *row = file_log_rows(log) + log->ledger.row_count; row > log->ledger.rows;) {
         struct found_file *file = file_lister_file_of(lister, --row);
         struct file_status now;
 
         if (file == nullptr || file->source.fd < 0 || file_status_read(file->source.fd, "", 0, &now) != 0)
             continue;
         const struct file_status *listed = &file->source.listed.status;
+        if (row->state <= ROW_IDLE && now.size == row->mark.offset)
+            note_end(route, row, &now, realtime_ns());
         if (now.size == listed->size && now.modified_ns == listed->modified_ns)
             continue;
         if (now.size <= listed->size || row->mark.first_bytes == 0 || row->state > ROW_ROTATED ||

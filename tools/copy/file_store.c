@@ -17,9 +17,9 @@
 
 enum { AT_ORIGIN, AT_MODE, AT_KEY, AT_PAGES, AT_ACTIVE, AT_AHEAD, AT_AHEAD_TAIL, AT_AHEAD_SUM, HEAD_NUMBERS };
 enum { OLD_AT_FLOOR = 2, OLD_AT_SHAPE, OLD_AT_ACTIVE, OLD_HEAD_NUMBERS, OLD_MARK_NUMBERS = 7, OLD_MARKS_MAX = 8 };
-enum { ROW_NUMBERS = 13, BASE = 36, HEX = 16, IS_FINISHED = 1, HAS_SUM = 2, STATE_SHIFT = 2 };
+enum { ROW_NUMBERS = 14, BASE = 36, HEX = 16, IS_FINISHED = 1, HAS_SUM = 2, STATE_SHIFT = 2 };
 
-constexpr size_t ROWS_PER_PAGE = 7; /* a row has 125 bytes at most */
+constexpr size_t ROWS_PER_PAGE = 7; /* a row has 127 bytes at most */
 constexpr uint64_t OLD_IDLE_BIT = UINT64_C(1) << 32;
 
 void file_log_free(struct file_log *log)
@@ -62,7 +62,7 @@ static void list_numbers(const struct ledger_row *row, uint64_t numbers[ROW_NUMB
     memcpy(numbers,
            (uint64_t[ROW_NUMBERS]){row->serial, flags, row->id, mark->start, mark->first_bytes, mark->first_sum,
                                    mark->offset, mark->tail_sum, mark->sum, row->uncounted, row->size, row->modified_ns,
-                                   row->gone_s},
+                                   row->gone_s, row->gone_s == 0 ? row->seen_s : 0},
            ROW_NUMBERS * sizeof *numbers);
 }
 
@@ -126,6 +126,7 @@ static bool get_rows(const char **at, unsigned page, struct row_list *rows)
                                  n[12],
                                  (enum row_state)(n[1] >> STATE_SHIFT),
                                  (n[1] & IS_FINISHED) != 0,
+                                 n[13],
                                  .page = page};
         row.page_sum = sum_of(&row);
         if (!add_row(rows, row))

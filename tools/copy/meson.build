@@ -22,6 +22,7 @@ tool_sources += files(
   'file_route.c',
   'file_scan.c',
   'file_store.c',
+  'file_times.c',
   'file_unpacker.c',
   'logrotate_rules.c',
 )

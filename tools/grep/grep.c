@@ -365,7 +365,8 @@ int grep_topic(struct tail *tail, const struct topic_part *part, uint64_t end)
         return CLI_OK;
     struct source *source = &named->source;
     const bool has_several_topics = is_one_of_several || tail->has_earlier || tail->has_later;
-    const bool merges = !grep->is_following && has_several_topics && (grep->merges || grep->last != UNSET);
+    const bool may_be_unsorted = has_several_topics || tail->info.has_logged_times;
+    const bool merges = !grep->is_following && may_be_unsorted && (grep->merges || grep->last != UNSET);
 
     /* A name has one count and one limit, however often it was rotated. But each topic numbers its lines anew. */
     if (tail->has_earlier && !merges && !part->is_partition)

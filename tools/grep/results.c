@@ -140,7 +140,7 @@ static void format_with_context(struct results *results, struct out *out, const 
 uint64_t results_time_ns(const struct source *source, const struct chunk *chunk, size_t place)
 {
     if (chunk->kind == CHUNK_ENTRIES)
-        return chunk_entry(chunk, place)->time_ns;
+        return printed_time_ns(&source->printer, chunk_entry(chunk, place));
     return source->gzip_ns != 0 ? source->gzip_ns : chunk->time_ns;
 }
 

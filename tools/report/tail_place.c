@@ -7,6 +7,8 @@
 
 #include <utlist.h>
 
+#include "service/core/logged_times.h"
+
 /* As in tail(1). JSON and a format can name the topic in each entry instead. */
 void tail_print_heading(struct tail *tail, const char *name)
 {
@@ -105,7 +107,7 @@ static int show(struct tail *tail, const struct topic_part *part, struct tail_pl
     tail->replay.trail = tail->follow ? &place->trail : NULL;
     tail->replay.topic = part->topic;
     tail->info = *info;
-    tail->replay.printer = topic_part_printer(part, tail->cli, tail->printing.format, info->settings.framing);
+    tail->replay.printer = topic_part_printer(part, tail->cli, tail->printing.format, info);
     tail->period = (struct period){since_ns, UINT64_MAX};
     int status = tail->print != NULL ? tail->print(tail, part, end)
                  : since_ns > 0      ? replay_print_period(&tail->replay, tail->period, end, UINT64_MAX)
@@ -197,7 +199,7 @@ int tail_look_at(struct tail *tail, const struct lane *lane)
     const struct topic_part *part = &own_part;
     struct tail_topic *topic = feed_state(lane->owner);
     struct tail_place *place = lane->state;
-    struct walrus_position since = {0};
+    uint64_t since = 0;
     struct walrus_topic_info info;
     struct walrus_error error = {0};
 
@@ -209,14 +211,14 @@ int tail_look_at(struct tail *tail, const struct lane *lane)
     if (!is_new && !ends_at_mark(place, &info) && find_end(tail, place, part, &info, &error) != WALRUS_OK)
         return replay_fail(&tail->replay, &error);
     const bool seeks = is_new ? tail->has_since : place->is_early && place->sequence < info.next_sequence;
-    if (seeks && service_seek_time(part->topic, tail->since_ns, &since, &error) != WALRUS_OK)
+    if (seeks && service_seek_logged(part->topic, &info, tail->since_ns, &since, &error) != WALRUS_OK)
         return replay_fail(&tail->replay, &error);
     int status = is_new ? begin_place(tail, lane->owner, place, part, &info) : CLI_OK;
     if (status != CLI_OK)
         return status;
     if (seeks) {
-        place->sequence = MAX(place->sequence, MIN(since.sequence, info.next_sequence));
-        place->is_early = since.sequence >= info.next_sequence;
+        place->sequence = MAX(place->sequence, MIN(since, info.next_sequence));
+        place->is_early = since >= info.next_sequence;
     }
     place->created_ns = info.created_ns;
     tail->newest_ns = MAX(tail->newest_ns, info.created_ns);
@@ -225,7 +227,9 @@ int tail_look_at(struct tail *tail, const struct lane *lane)
     const bool has_entries = place->sequence < end;
     if (has_entries)
         tail_print_heading(tail, feed_topic_name(lane->owner));
-    status = show(tail, part, place, &info, seeks ? tail->since_ns : 0, end);
+    /* A backlog can arrive at any time, so its old lines are left out also after the first wanted one. */
+    const bool filters = seeks || (tail->has_since && info.has_logged_times);
+    status = show(tail, part, place, &info, filters ? tail->since_ns : 0, end);
     topic->is_deleted |= info.deleted;
     topic->is_settled = end == info.next_sequence && (is_new || !has_entries);
     tail->has_found |= has_entries || end < info.next_sequence;

@@ -12,13 +12,20 @@ trap '"$WALRUS" cluster down c >/dev/null 2>&1; cleanup' EXIT
 whole() { "$WALRUS" -D "$1" cat -f '%T %k %s\n' "${@:2}" | cksum; }
 agrees() { [ "$(whole mnt old app)" = "$(whole "c/data$1" old app)" ]; }
 add() { for ((i = 0; i < 500; i++)); do echo "line $i"; done >>"mnt/$1"; }
+finds() { [ "$("$WALRUS" -D "c/$1" grep --since @1551697600 --until @1551697602 -c . "$2")" = 2 ]; }
 
 for node in 1 2; do
     add app
     seq 5000 | "$WALRUS" -D mnt produce --entry-key ann old
     "$WALRUS" cluster up c >/dev/null || fail "no cluster"
     eventually "$WALRUS" -D mnt copy --to "c/mnt$node" app old
-    for replica in 1 2 3; do eventually agrees $replica; done
+    seq -f '%.3f a line' 1551693600 1551699600 >dated$node.log
+    eventually "$WALRUS" copy --files --to "c/mnt$node" dated$node.log
+    for replica in 1 2 3; do
+        eventually agrees $replica
+        eventually finds data$replica dated1.log
+        eventually finds mnt$replica dated$node.log
+    done
     [ $node = 2 ] || "$WALRUS" cluster down c >/dev/null
 done
 

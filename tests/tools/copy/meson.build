@@ -7,6 +7,12 @@ test('tools copy files upgrade', python, args: files('files_upgrade.py'), env: t
 if with_network
   test('tools copy files upgrade, live', python, args: [files('files_upgrade.py'), '--live'], env: tool_environment,
     depends: walrus_tool, suite: ['programs', 'long'], timeout: 1200)
+  test('tools copy files times', python, args: files('files_times.py'), env: tool_environment, depends: walrus_tool,
+    suite: 'programs', timeout: 300)
+  foreach mode : ['long', 'mixed']
+    test('tools copy files times, ' + mode, python, args: [files('files_times.py'), '--' + mode], env: tool_environment,
+      depends: walrus_tool, suite: ['programs', 'long'], timeout: 1200)
+  endforeach
 endif
 
 if get_option('mount')

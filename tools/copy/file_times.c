@@ -1,0 +1,89 @@
+#include "tools/copy/file_times.h"
+
+#include <string.h>
+#include <sys/param.h>
+
+#include "service/base/clock.h"
+
+constexpr uint64_t SECOND_NS = 1'000'000'000;
+
+/* A program may hold a line back for minutes. A wrong zone puts it an hour or more away. */
+constexpr uint64_t DELAY_MAX_S = 30 * 60;
+/* A file system's clock is coarser than a program's, and FAT counts in steps of two seconds. */
+constexpr uint64_t ROUNDING_NS = 2 * SECOND_NS;
+/* Images and archives that keep no times give their files one at the very start of 1970. */
+constexpr uint64_t LOST_TIME_NS = 86'400 * SECOND_NS;
+
+constexpr size_t HEADING_BYTES_MAX = 64 << 10;
+
+static uint64_t earliest_after(uint64_t seen_s)
+{
+    return (seen_s - MIN(seen_s, DELAY_MAX_S)) * SECOND_NS;
+}
+
+void file_times_begin(struct file_times *times, uint64_t serial, uint64_t modified_ns, uint64_t seen_s)
+{
+    const uint64_t now_ns = realtime_ns();
+
+    if (times->serial != serial)
+        *times = (struct file_times){.serial = serial};
+    times->written_ns = modified_ns < LOST_TIME_NS ? now_ns : MIN(modified_ns, now_ns);
+    /* The clock may have been set back since. */
+    times->earliest_ns = earliest_after(MIN(seen_s, times->written_ns / SECOND_NS));
+}
+
+/* Reads up to the first line with a time, and takes those lines off `text`. False if there is none. */
+static bool read_to_time(struct file_times *times, struct walrus_slice *text)
+{
+    while (text->length > 0) {
+        const char *line = text->data;
+        const char *newline = memchr(line, '\n', text->length);
+        const size_t length = newline != nullptr ? (size_t)(newline - line) : text->length;
+
+        const bool has_time = line_time_read(&times->parser, line, length, times->written_ns, &times->stated_ns);
+        text->data = line + length + (newline != nullptr);
+        text->length -= length + (newline != nullptr);
+        if (has_time)
+            return true;
+    }
+    return false;
+}
+
+static void forget_lines(struct file_times *times)
+{
+    times->parser = (struct line_times){};
+    times->stated_ns = 0;
+}
+
+void file_times_start(struct file_times *times, struct walrus_slice text)
+{
+    forget_lines(times);
+    text.length = MIN(text.length, HEADING_BYTES_MAX);
+    (void)read_to_time(times, &text);
+    times->parser.previous_ns = 0;
+}
+
+bool file_times_resume(struct file_times *times, struct walrus_slice earlier)
+{
+    forget_lines(times);
+    if (!read_to_time(times, &earlier))
+        return false;
+    /* When summer time ends, only the lines before the repeated hour tell its two passes apart. */
+    const bool is_ambiguous = times->parser.zone.first_east != times->parser.zone.second_east;
+    while (read_to_time(times, &earlier))
+        continue;
+    return !is_ambiguous;
+}
+
+uint64_t file_times_next(struct file_times *times, const char *line, size_t length)
+{
+    (void)line_time_read(&times->parser, line, length, times->written_ns, &times->stated_ns);
+    const bool can_be_true = times->stated_ns != 0 && times->stated_ns >= times->earliest_ns &&
+                             times->stated_ns <= times->written_ns + ROUNDING_NS;
+    return can_be_true ? times->stated_ns : times->written_ns;
+}
+
+bool file_times_are_current(const struct file_times *times)
+{
+    return times->stated_ns >= earliest_after(realtime_ns() / SECOND_NS);
+}
