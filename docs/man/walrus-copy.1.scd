@@ -39,8 +39,8 @@ is its content after unpacking. Five rules decide what is sent:
   or a date before the extension; the rotations of svlogd, multilog and s6-log join _current_. Such a file, or the log's archive,
   needs no argument, unless it is from before the first start. All others get topics of their own, if an argument matches them.
 . What the files do not show is reported, and a single run exits with 65: a log that is gone or rewritten, a new file beside one
-  that was renamed outside rule 4, a short log that has the same bytes again, and an archive that is cut short. A log that is
-  gone or begun anew after an idle day fails no run, and neither does an empty lock file.
+  that was renamed outside rule 4, a short log that has the same bytes again or whose next file only begins alike, and an archive
+  that is cut short. A log that is gone or begun anew after an idle day fails no run, and neither does an empty lock file.
 
 Rotated files are looked for in the log's directory and three levels below it, beside the target of a link, and in the _olddir_
 that _/etc/logrotate.conf_ or _/etc/logrotate.d_ gives at the start. They go by the dates in their names, or else by their

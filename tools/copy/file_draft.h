@@ -70,6 +70,14 @@ static inline bool is_tied(const struct planner *planner, const struct spot *spo
     return spot->tie.kin != KIN_NONE && &planner->drafts[spot->tie.log] == draft;
 }
 
+/* The state of a row of this log that is sent from the file. */
+static inline enum row_state state_of(const struct planner *planner, const struct draft *draft, const struct spot *spot)
+{
+    if (spot->tie.kin != KIN_LIVE || !is_tied(planner, spot, draft))
+        return ROW_ROTATED;
+    return file_has_rested(spot->file->status.modified_ns, planner->input->now_ns, FILE_DAY_NS) ? ROW_IDLE : ROW_LIVE;
+}
+
 static inline bool is_deleted(const struct spot *spot)
 {
     return spot->file->names->is_former;

@@ -14,6 +14,28 @@ static bool may_be_other_file(const struct planner *planner, const struct draft 
     return spot->file->status.born_ns == 0 && is_short(row) && (is_of_other_log || has_come_back);
 }
 
+/*
+ * The usual comparison misses an edit in the middle of a large file that has also grown. So all that was sent is
+ * compared when the file has doubled, and when its writer seems to have left it. A deleted file is compared through its
+ * heir.
+ */
+static bool is_edited(struct planner *planner, struct draft *draft, const struct ledger_row *row,
+                      const struct spot *spot)
+{
+    const struct file_status *status = &spot->file->status;
+    const bool is_left = row->state == ROW_LIVE && state_of(planner, draft, spot) != ROW_LIVE;
+
+    if (!row->mark.has_sum || row->mark.offset <= FILE_SMALL_BYTES || is_deleted(spot) ||
+        !(is_left || row_has_doubled(row, status->size)))
+        return false;
+    /* Otherwise the log is held, and the next plan would read the file again. */
+    draft->needs_whole_listing = true;
+    if (!draft->is_listed_whole)
+        return false;
+    const struct file_text text = planner->texts->compare(spot->file, row, true);
+    return is_answer(draft, &text) && text.fit != FILE_FITS;
+}
+
 /* True if the row's file, which has another size or time by now, still begins with what was sent. */
 static bool still_fits(struct planner *planner, struct draft *draft, struct ledger_row *row, struct spot *spot)
 {
@@ -30,7 +52,8 @@ static bool still_fits(struct planner *planner, struct draft *draft, struct ledg
         return false;
     /* It may have been truncated and filled again, which only its copy can show. */
     draft->needs_whole_listing |= row->state <= ROW_IDLE && row->mark.offset < FILE_SMALL_BYTES;
-    if (has_grown && row->uncounted == 0 && row->state <= ROW_ROTATED && !text.is_packed)
+    if (has_grown && row->uncounted == 0 && row->state <= ROW_ROTATED && !text.is_packed &&
+        !row_has_doubled(row, status->size))
         return true;
     spot->has_same_bytes = row->state <= ROW_IDLE && status->size == row->size &&
                            status->modified_ns > row->modified_ns && text.mark.offset == status->size &&
@@ -44,7 +67,8 @@ static void follow_row(struct planner *planner, struct draft *draft, struct ledg
 {
     const struct listed_file *file = file_listing_find(planner->input->listing, row->id);
     struct spot *spot = file != nullptr ? &planner->spots[file->number - 1] : nullptr;
-    if (spot == nullptr || spot->owner == draft || may_be_other_file(planner, draft, row, spot))
+    if (spot == nullptr || spot->owner == draft || may_be_other_file(planner, draft, row, spot) ||
+        is_edited(planner, draft, row, spot))
         return;
     const bool is_same_archive = name_is_packed(path_of(spot)) && row->is_finished && file->status.born_ns != 0;
     const bool is_unchanged = file->status.size == row->size && row->uncounted == 0 &&
@@ -112,6 +136,31 @@ static bool may_inherit(const struct planner *planner, const struct draft *draft
                               (status->born_ns != 0 || !spot->is_matched));
 }
 
+/*
+ * If only a banner was sent of a live file that is gone, the log's next file fits the row as well as a copy does. A
+ * copy is written in one go, and rsync or an editor then renames it. This decides only about a report.
+ */
+static bool may_be_next_file(const struct planner *planner, const struct ledger_row *row, const struct spot *heir,
+                             const struct file_text *text)
+{
+    const struct file_status *status = &heir->file->status;
+    const struct listed_file *own = file_listing_find(planner->input->listing, row->id);
+    const bool is_gone = own == nullptr || own->names->is_former;
+    const uint64_t sent_bytes = text->mark.offset - text->mark.start;
+    const bool is_live = heir->tie.kin == KIN_LIVE;
+    const bool has_grown_slowly =
+        status->born_ns != 0 && status->modified_ns > status->born_ns + (is_live ? FILE_REST_NS : ROTATION_NS);
+
+    if (!is_gone || row->state > ROW_IDLE || sent_bytes >= FILE_SHORT_BYTES || text->is_packed ||
+        status->modified_ns <= row->modified_ns)
+        return false;
+    if (!is_live)
+        return has_grown_slowly;
+    /* A rename within one tick of the clock does not show. Only a single line is then taken for a banner. */
+    const bool was_renamed = status->changed_ns > status->modified_ns;
+    return !was_renamed && (has_grown_slowly || sent_bytes <= text->mark.first_bytes);
+}
+
 static bool inherit(struct planner *planner, struct draft *draft, struct ledger_row *row, struct spot *spot,
                     enum file_fit wanted)
 {
@@ -145,6 +194,10 @@ static bool inherit(struct planner *planner, struct draft *draft, struct ledger_
         return false;
     /* The row's own file may have moved to a directory below, and this one may only begin like it. */
     draft->needs_whole_listing = true;
+    if (may_be_next_file(planner, row, spot, &text)) {
+        draft->has_doubt = true;
+        draft_report(planner, draft, REPORT_SAME_BANNER, spot, text);
+    }
     if (spot->owner != nullptr)
         draft_drop(planner, row_of(spot));
     if (row->file != 0)

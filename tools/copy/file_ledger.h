@@ -156,6 +156,12 @@ static inline bool row_has_work(const struct ledger_row *row, const struct liste
     return !row->is_finished || row->size != file->status.size;
 }
 
+/* All that was sent of a large file is compared whenever its size passes a power of two, which takes linear time. */
+static inline bool row_has_doubled(const struct ledger_row *row, uint64_t size)
+{
+    return row->mark.offset > FILE_SMALL_BYTES && __builtin_clzll(size | 1) < __builtin_clzll(row->size | 1);
+}
+
 /* ---- texts ---- */
 
 enum file_kind : uint8_t { FILE_HAS_NO_LINE, FILE_IS_TEXT, FILE_IS_BINARY, FILE_IS_WIDE, FILE_HAS_CR, FILE_HAS_NUL };
@@ -209,6 +215,7 @@ enum report_kind : uint8_t {
     REPORT_IDLE_REUSED,
     REPORT_REWRITTEN,
     REPORT_SAME_BYTES,
+    REPORT_SAME_BANNER,
     REPORT_SHORT_COPY,
     REPORT_STRANGER,
     REPORT_OUT_OF_SIGHT, /* a follower has read the file to its end, but a later one may have gone unseen */

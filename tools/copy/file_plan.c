@@ -282,15 +282,13 @@ static void judge_present(struct planner *planner, struct draft *draft, struct l
         draft->has_doubt = true;
         draft_report(planner, draft, REPORT_SAME_BYTES, spot, (struct file_text){.mark = row->mark});
     }
-    if (spot->tie.kin == KIN_LIVE && is_related) {
-        row->state = file_has_rested(status->modified_ns, planner->input->now_ns, FILE_DAY_NS) ? ROW_IDLE : ROW_LIVE;
-        return;
-    }
     if (is_deleted(spot) && row_has_work(row, spot->file)) {
         draft->plan->is_unsure = true;
         return;
     }
-    row->state = ROW_ROTATED;
+    row->state = state_of(planner, draft, spot);
+    if (row->state != ROW_ROTATED)
+        return;
     draft->needs_whole_listing |= was_live;
     if (was_live && !is_deleted(spot) && !is_related)
         suspect_strangers(planner, draft, spot, MIN(since_ns, status->changed_ns));

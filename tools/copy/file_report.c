@@ -79,6 +79,9 @@ void file_tell_report(struct route *route, const struct plan_report *report)
             "its start, so lines may also be repeated",
         [REPORT_SAME_BYTES] =
             "was touched, or written again with the same bytes, which are then missing; append to a log",
+        [REPORT_SAME_BANNER] =
+            "begins like a file that is gone, and goes on in its place; if they only share a banner, "
+            "lines may be missing, so keep more rotations, or name their directory",
         [REPORT_SHORT_COPY] = "is taken for a backup; if its log was truncated and has the same lines again, those are "
                               "missing, so rotate that log by renaming it",
         [REPORT_STRANGER] = "may be a rotation, whose lines are then missing; name its directory, or --exclude it",

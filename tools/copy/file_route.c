@@ -262,7 +262,7 @@ static bool measure_files(struct route *route, struct file_lister *lister)
         if (now.size == listed->size && now.modified_ns == listed->modified_ns)
             continue;
         if (now.size <= listed->size || row->mark.first_bytes == 0 || row->state > ROW_ROTATED ||
-            may_be_refilled(route, row)) {
+            row_has_doubled(row, now.size) || may_be_refilled(route, row)) {
             file_scan_again(route->copier, now.size == listed->size);
             /* The later files have been measured, and may now have lines from after those of this one. */
             if (row + 1 < log->ledger.rows + log->ledger.row_count && row->state <= ROW_ROTATED &&

@@ -41,6 +41,45 @@ put banner 3
 copy "$into/*.log"
 has app.log "banner 1 banner 2 banner 3"
 
+# ---- the file is gone and the next one fits, which is told once; a longer banner needs a file that has grown slowly
+for lines in 1 3; do
+    begin gone-$lines
+    put $(seq $lines)
+    copy "$into"
+    put lost
+    mv "$into/app.log" elsewhere
+    put $(seq $lines)
+    [ $lines = 1 ] || sleep 1.1
+    put next
+    ends 65 "$into"
+    said "app.log' begins like a file that is gone.*keep more rotations"
+    copy "$into"
+    has app.log "$(seq $lines | xargs) next"
+done
+# The next file is a rotation by now.
+start_log expired
+put lost
+rm expired/app.log
+put banner 2
+touch -d '2 minutes' expired/app.log
+mv expired/app.log{,.1}
+put banner 3
+ends 65 "$into/*.log"
+said "app.log.1' begins like a file that is gone"
+
+# ---- a copy that takes the file's place is no loss
+replaced() { cp "$into/app.log" new; sleep 0.02; mv new "$into/app.log"; }
+restored() { cp -p "$into/app.log" new; rm "$into/app.log"; sleep 0.02; cp -p new "$into/app.log"; }
+packed() { gzip <"$into/app.log" >"$into/app.log.1.gz"; rm "$into/app.log"; }
+copied_and_removed() { cp "$into/app.log" "$into/app.log.1"; rm "$into/app.log"; }
+for way in replaced restored packed copied_and_removed; do
+    start_log $way
+    put 1
+    $way
+    copy "$into/*.log"
+    has app.log "banner 1"
+done
+
 # ---- a follower finds the rotations too, although it has had no reason to list the directories below
 copier=''
 trap 'kill -9 $copier 2>/dev/null; cleanup' EXIT
@@ -61,4 +100,18 @@ for way in moved_below copied_below; do
     wait "$copier"
     expect "what the follower said of $into" "" "$(<said)"
 done
+
+# ---- it has the first file open, but cannot see the second
+start_log away
+"$WALRUS" copy --files --follow --to hub --into away away 2>said & copier=$!
+eventually has_log_open
+freeze "$copier"
+for line in lost next; do
+    mv away/app.log elsewhere-$line
+    put banner $line
+done
+kill -CONT "$copier"
+eventually grep -q "begins like a file that is gone" said
+kill "$copier"
+wait "$copier"
 finish

@@ -275,6 +275,26 @@ printf X | dd of=edited/app.log bs=1 seek=200000 conv=notrunc status=none
 ends 65 edited
 said "may also be repeated"
 
+# ---- if it has also grown, that is noticed once it has doubled, is rotated or is idle; without a change, these fail no run
+doubled() { seq 20000 >>"$into/app.log"; }
+rotated() { mv "$into"/app.log{,.1}; }
+idle() { put app.log last; touch -d '2 days ago' "$into/app.log"; }
+for way in doubled rotated idle; do
+    for byte in 1 X; do
+        begin edited-$way-$byte
+        seq 20000 >"$into/app.log"
+        copy "$into"
+        printf %s $byte | dd of="$into/app.log" bs=1 seek="$(seq 9999 | wc -c)" conv=notrunc status=none
+        put app.log more
+        copy "$into"
+        $way
+        if [ $byte = X ]; then ends 65 "$into"; said "may also be repeated"; fi
+        copy "$into"
+        expect "the edited lines of $into" "$(cat "$into"/* | grep -c X)" "$(hub cat "$into/app.log" | grep -c X)"
+        [ $byte = X ] || expect "the lines of $into" "$(cat "$into"/* | cksum)" "$(hub cat "$into/app.log" | cksum)"
+    done
+done
+
 # ---- what the files do not show is reported
 begin unknown
 put app.log 1
@@ -289,6 +309,13 @@ copy unknown/app.log
 echo 3 >unknown/app.log
 ends 65 unknown/app.log
 said "written again with the same bytes"
+begin emptied
+: >emptied/app.log
+copy emptied
+put app.log 1
+: >emptied/app.log
+ends 65 emptied
+said "missed any lines after byte 0"
 begin days
 put app.log 1
 copy days/app.log
@@ -397,6 +424,15 @@ eventually grep -qs 4 view/late/cut.log
 put cut.log 5
 eventually grep -qs 5 view/late/cut.log
 has cut.log "1 2 3 4 5"
+
+# ---- a follower notices an edit too when the file has doubled
+seq 20000 >late/big.log
+eventually grep -qsx 20000 view/late/big.log
+freeze $copier
+printf X | dd of=late/big.log bs=1 seek=50000 conv=notrunc status=none
+seq 20000 >>late/big.log
+kill -CONT $copier
+eventually grep -q "big.log.*may also be repeated" said
 
 # ---- a follower says that rotations are out of its sight, because it may have missed one
 mkdir elsewhere

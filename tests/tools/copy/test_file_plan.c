@@ -412,8 +412,14 @@ static bool look_once(bool may_stop, bool is_torn)
         &(struct plan_input){world.logs, world.log_count, &listing, &file_texts_on_disk, tick(), world.follows},
         &plan));
     for (const struct plan_report *report = plan.reports; report < plan.reports + plan.report_count; report++) {
-        world.reports += !plan.logs[report->log].is_held;
-        world.last_report = plan.logs[report->log].is_held ? world.last_report : *report;
+        /* A short file that was replaced and then written looks like a log's next file with the same banner. */
+        const bool is_fair =
+            report->kind == REPORT_SAME_BANNER && report->log < WRITERS && world.writers[report->log].way == RSYNC;
+
+        if (!plan.logs[report->log].is_held && !is_fair) {
+            world.reports++;
+            world.last_report = *report;
+        }
     }
     for (size_t i = 0; i < world.log_count; i++) {
         struct ledger_log *log = &world.logs[i];
