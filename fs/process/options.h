@@ -52,7 +52,7 @@ struct fs_options {
     struct walrus_options log;           /* data_dir is absolute and points into this struct's own strings */
     _Atomic enum nonblock_mode nonblock; /* may change while the mount is served (reload.h), as the next three */
     _Atomic uint64_t batch_bytes_max;    /* staged by one open .batch */
-    atomic_bool batch_uring;             /* every .batch commit is an io_uring submission, also where that is slower */
+    atomic_bool batch_uring;             /* a .batch commit uses io_uring also where that is slower, except to a queue */
     atomic_bool show_control_files;
     atomic_bool local_locks; /* grant file locks although other mounts of the log do not see them; may change too */
     /* Nothing that is asked for changes the log: neither what the kernel refuses, nor consuming. Follows the mount

@@ -8,6 +8,8 @@
 #define WATCH_MS 100
 
 static _Thread_local struct workers *own_pool;
+static _Thread_local bool is_offered;
+static _Thread_local struct work *follower; /* runs after this thread's work */
 
 /* A thread inherits where its maker may run, and its maker may be pinned to one CPU: not so a worker. */
 static void run_anywhere(const struct workers *workers)
@@ -39,7 +41,12 @@ static void run_first_locked(struct workers *workers)
     workers->queued_count--;
     workers->begun_count++;
     pthread_mutex_unlock(&workers->mutex);
-    work->run(work);
+    while (work != nullptr) {
+        work->run(work);
+        work = follower;
+        follower = nullptr;
+        is_offered = false;
+    }
     pthread_mutex_lock(&workers->mutex);
 }
 
@@ -179,6 +186,20 @@ void workers_submit(struct workers *workers, struct work *work)
     }
     pthread_mutex_unlock(&workers->mutex);
     pthread_cond_signal(&workers->wanted); /* under the mutex, the worker would wake only to wait for that */
+}
+
+void workers_offer_thread(void)
+{
+    is_offered = own_pool != nullptr;
+}
+
+void workers_submit_or_follow(struct workers *workers, struct work *work)
+{
+    if (is_offered && follower == nullptr) {
+        follower = work;
+    } else {
+        workers_submit(workers, work);
+    }
 }
 
 void workers_shrink(struct workers *workers)

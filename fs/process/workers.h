@@ -51,6 +51,15 @@ int workers_start(struct workers *workers, unsigned thread_limit);
 void workers_submit(struct workers *workers, struct work *work);
 
 /*
+ * This thread's work will not wait any more once it has made other work due. So the thread can run that next, and no
+ * other has to wake. It holds until the work ends, and does nothing on a thread that is no worker.
+ */
+void workers_offer_thread(void);
+
+/* As workers_submit(), but the first such work after workers_offer_thread() follows on this thread. */
+void workers_submit_or_follow(struct workers *workers, struct work *work);
+
+/*
  * Ends the threads that are idle, but for the last one, and waits until they are gone; work that comes meanwhile keeps
  * the rest. One caller at a time, and none beside workers_stop().
  */

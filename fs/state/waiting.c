@@ -128,7 +128,7 @@ static void add_server_locked(struct waiting *waiting)
         waiting->is_queued = true;
         waiting->server_count++;
         waiting->reference_count++;
-        workers_submit(waiting->workers, &waiting->work);
+        workers_submit_or_follow(waiting->workers, &waiting->work);
     }
 }
 
@@ -300,7 +300,7 @@ static void on_interrupt(fuse_req_t req, void *data)
 }
 
 static void park(struct waiting *waiting, struct request *request, struct open_file *file, const struct stat *st,
-                 uint32_t source, const atomic_bool *is_stopped)
+                 uint32_t source, const atomic_bool *is_stopped, struct waiting_read **queue)
 {
     struct waiting_read *read = calloc(1, sizeof *read);
     if (read == NULL || !request_park()) {
@@ -328,9 +328,11 @@ static void park(struct waiting *waiting, struct request *request, struct open_f
             waiting->is_mixed = false;
         }
         waiting->is_mixed |= source != waiting->source;
-        read->queue = &waiting->reads;
-        DL_APPEND(waiting->reads, read);
-        schedule_locked(waiting);
+        read->queue = queue;
+        DL_APPEND(*queue, read);
+        if (queue == &waiting->reads) {
+            schedule_locked(waiting);
+        }
     }
     pthread_mutex_unlock(&waiting->mutex);
     if (!waits) {
@@ -341,12 +343,18 @@ static void park(struct waiting *waiting, struct request *request, struct open_f
 void waiting_park_read(struct waiting *waiting, struct request *request, struct open_file *file, uint32_t source,
                        const atomic_bool *is_stopped)
 {
-    park(waiting, request, file, &(struct stat){0}, source, is_stopped);
+    park(waiting, request, file, &(struct stat){0}, source, is_stopped, &waiting->reads);
+}
+
+void waiting_park_aside(struct waiting *waiting, struct request *request, struct open_file *file, uint32_t source,
+                        const atomic_bool *is_stopped)
+{
+    park(waiting, request, file, &(struct stat){0}, source, is_stopped, &waiting->aside);
 }
 
 void waiting_park_stat(struct waiting *waiting, struct request *request, struct open_file *file, const struct stat *st)
 {
-    park(waiting, request, file, st, 0, NULL);
+    park(waiting, request, file, st, 0, NULL, &waiting->reads);
 }
 
 void waiting_set_aside(struct waiting_read *read)

@@ -109,7 +109,11 @@ bool waiting_is_idle(struct waiting *waiting);
 void waiting_park_read(struct waiting *waiting, struct request *request, struct open_file *file, uint32_t source,
                        const atomic_bool *is_stopped);
 
-/* The same for a GETATTR. However it ends, it gets the attributes in `stat`, because programs do not repeat stat(2). */
+/* The same, and then waiting_set_aside(), without waking a worker for that. The caller holds the file's mutex. */
+void waiting_park_aside(struct waiting *waiting, struct request *request, struct open_file *file, uint32_t source,
+                        const atomic_bool *is_stopped);
+
+/* As waiting_park_read(), for a GETATTR. However it ends, it gets `stat`, because programs do not repeat stat(2). */
 void waiting_park_stat(struct waiting *waiting, struct request *request, struct open_file *file, const struct stat *st);
 
 /*

@@ -276,10 +276,18 @@ static enum walrus_code append_to_any(struct fs *fs, struct batch_session *sessi
     return code;
 }
 
+/* A job's worker would wait for the kernel's thread that writes for io_uring, and the sync follows anyway. */
+static bool prefers_ring(const struct fs *fs, struct service_topic *topic)
+{
+    struct walrus_topic_info info;
+    return fs->options->batch_uring &&
+           !(service_topic_info_with(topic, &info, READ_NO_WAIT, &(struct walrus_error){}) == WALRUS_OK && info.is_queue);
+}
+
 static int append_staged(struct fs *fs, struct batch_session *session, struct service_topic **topics, bool may_wait)
 {
     const struct batch_parser *parser = &session->parser;
-    const unsigned flags = (fs->options->batch_uring ? WALRUS_USE_RING : 0) | (may_wait ? 0 : WALRUS_NONBLOCK);
+    const unsigned flags = (prefers_ring(fs, topics[0]) ? WALRUS_USE_RING : 0) | (may_wait ? 0 : WALRUS_NONBLOCK);
     struct walrus_error error;
     if (!may_wait && id_for_reply(session).length > 0) {
         return WOULD_WAIT;
@@ -357,6 +365,9 @@ static int take_input(struct fs *fs, struct batch_session *session, const void *
         case BATCH_MORE:
             break;
         case BATCH_COMMIT:
+            if (length == 0 && !service_lookups_wait(fs->log)) {
+                workers_offer_thread(); /* to a read that waits for these entries */
+            }
             status = commit(fs, session, true);
             break;
         case BATCH_ABORT:

@@ -385,6 +385,9 @@ static bool handle_read(struct request *request, bool may_wait)
         done = read_now(request, file, true);
     } else if (overtakes_nobody(file)) {
         done = read_now(request, file, false);
+    } else if (waits_for_entries && awaits_answer(file)) {
+        waiting_park_aside(file->waiting, request, file, file->consuming->source, &file->is_stopped);
+        done = true;
     }
     open_file_unlock(file);
     if (!done && waits_for_entries) {

@@ -386,6 +386,9 @@ int many_replies_take(struct request *request, struct open_file *file)
     }
     store_acks(&replies, false);
     store_acks(&replies, true);
+    if (!service_lookups_wait(request->fs->log)) {
+        workers_offer_thread(); /* to the read that waits for room */
+    }
     many_jobs_sweep(file);
     replies.many->may_continue = request->size >= request->fs->whole_write_bytes;
     const bool is_piece = continues || replies.many->may_continue || reader->text.length > 0;

@@ -123,9 +123,53 @@ static void test_an_elastic_pool_passes_stuck_work(void **state)
     assert_int_equal(workers.thread_count, THREADS);
 }
 
+struct noted {
+    struct work work;
+    pthread_t thread;
+    unsigned place; /* among the works that have ended */
+};
+
+static struct workers others;
+static struct noted giver, given[3];
+static atomic_uint ended_count;
+
+static void note(struct work *work)
+{
+    ((struct noted *)work)->thread = pthread_self();
+    ((struct noted *)work)->place = ++ended_count;
+}
+
+static void give(struct work *work)
+{
+    workers_submit_or_follow(&others, &given[0].work);
+    workers_offer_thread();
+    workers_submit_or_follow(&others, &given[1].work);
+    workers_submit_or_follow(&others, &given[2].work);
+    note(work);
+}
+
+static void test_one_work_follows_on_an_offered_thread(void **)
+{
+    struct workers workers;
+    giver.work.run = give;
+    given[0].work.run = given[1].work.run = given[2].work.run = note;
+    assert_int_equal(workers_start(&others, 1), 0);
+    assert_int_equal(workers_start(&workers, 1), 0);
+    workers_offer_thread(); /* this one is no worker, so it would never run the work */
+    workers_submit_or_follow(&workers, &giver.work);
+    workers_stop(&workers);
+    workers_stop(&others);
+    assert_int_equal(ended_count, 4);
+    assert_true(given[1].place > giver.place);
+    for (unsigned i = 0; i < 3; i++) {
+        assert_int_equal(pthread_equal(given[i].thread, giver.thread) != 0, i == 1);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(test_idle_ones_go), cmocka_unit_test(test_work_while_they_go),
-                                       cmocka_unit_test(test_an_elastic_pool_passes_stuck_work)};
+                                       cmocka_unit_test(test_an_elastic_pool_passes_stuck_work),
+                                       cmocka_unit_test(test_one_work_follows_on_an_offered_thread)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -149,6 +149,11 @@ for choice in uring auto; do
             [ "$(submissions)" -gt "$before" ] && used=uring
             expect "batch_io=$choice" "$choice" "$used"
         done
+        echo queue=yes >"$MNT/.config/ring"
+        before=$(submissions)
+        cat <<<$'ring\ta\nCOMMIT' >"$MNT/.batch"
+        expect "submissions for a queue" "$before" "$(submissions)"
+        rm "$MNT/ring"
     fi
     stop
 done
