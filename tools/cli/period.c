@@ -57,8 +57,11 @@ static enum walrus_code find_logged(struct service_topic *topic, struct period p
     const enum walrus_code code = service_find_logged(topic, search, to, &found, error);
     const struct walrus_piece *items = (const void *)found.bytes;
 
-    for (size_t i = 0; i < found.length / sizeof *items; i++)
-        buffer_append(pieces, &(struct period_piece){items[i].first, items[i].end}, sizeof(struct period_piece));
+    for (size_t i = 0; i < found.length / sizeof *items; i++) {
+        const struct period_piece piece = {items[i].first, items[i].end, items[i].oldest_s, items[i].newest_s};
+
+        buffer_append(pieces, &piece, sizeof piece);
+    }
     buffer_free(&found);
     return code;
 }

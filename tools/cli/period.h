@@ -17,6 +17,7 @@ struct period {
 struct period_piece {
     uint64_t from;
     uint64_t to;
+    uint64_t oldest_s, newest_s; /* its logged times are within these whole seconds; without such times, both are 0 */
 };
 
 /* Replaces `pieces` by those between the sequences `from` and `to`, in order. None is empty. */

@@ -187,6 +187,7 @@ static int choose_pieces(struct grep *grep, struct named_source *named, uint64_t
         gzip_close(&named->source.gzip);
     }
     buffer_clear(&grep->pieces);
+    grep->counted.sequence = 0;
     if (named->format != NULL)
         return choose_compressed(grep, named, is_new, end, by_era);
     if (period_find(replay->topic, period, replay->position.sequence, end, &grep->pieces, &error) != WALRUS_OK)
@@ -277,8 +278,10 @@ static int go_to_piece(struct grep *grep, struct named_source *named, struct per
         return CLI_OK;
     results_drop_context(source);
     if (source->topic_id != info->id || named->searched < info->first_sequence || named->searched > piece.from) {
-        named->searched = info->first_sequence;
-        source->lines = 0;
+        const bool is_counted = grep->counted.sequence > info->first_sequence && grep->counted.sequence <= piece.from;
+
+        named->searched = is_counted ? grep->counted.sequence : info->first_sequence;
+        source->lines = is_counted ? grep->counted.lines : 0;
     }
     source->topic_id = info->id;
     if (!grep->search.results.has_numbers || named->searched >= piece.from)
@@ -289,8 +292,10 @@ static int go_to_piece(struct grep *grep, struct named_source *named, struct per
     if (status == CLI_OK && count > 0)
         status = count_range(grep, source, (struct period_piece){named->searched, piece.from}, COUNTING_LINES, &count);
     else
-        source->topic_id = 0; /* a later piece is counted from the start */
+        source->topic_id = 0; /* a later piece counts these lines too */
     source->lines += count;
+    if (status == CLI_OK && source->topic_id != 0)
+        grep->counted = (typeof(grep->counted)){piece.from, source->lines};
     return status;
 }
 
@@ -318,12 +323,45 @@ static int search_pieces(struct grep *grep, struct named_source *named, uint64_t
     return status;
 }
 
-/* Each piece is merged as a topic of its own, so a line from a wrong clock does not hold up later ones. */
-static int merge_pieces(struct grep *grep, struct named_source *named, struct service *log, uint64_t end)
+/*
+ * For --last. A topic whose logged times often fall has very many pieces, and each costs a read and memory. So this
+ * finds enough results in the last pieces, and drops the pieces that are older than those. Returns an exit code.
+ */
+static int drop_old_pieces(struct grep *grep, const struct source *source)
 {
     size_t count;
     struct period_piece *pieces = period_pieces(&grep->pieces, &count);
+    uint64_t wanted = grep->last;
+    uint64_t oldest_s = UINT64_MAX;
+    size_t kept = 0;
     int status = CLI_OK;
+
+    for (size_t i = count; status == CLI_OK && i > 0 && wanted > 0; i--) {
+        struct source own = {source->printer};
+        struct period_piece narrowed = pieces[i - 1];
+        const uint64_t wanted_before = wanted;
+
+        status = skip_to_last(grep, &own, &narrowed, &wanted);
+        if (wanted < wanted_before)
+            oldest_s = MIN(oldest_s, narrowed.oldest_s);
+        else if (i < count) /* a follower goes on from the last one */
+            pieces[i - 1].to = pieces[i - 1].from;
+    }
+    for (size_t i = 0; i < count; i++) {
+        if (i + 1 == count || (pieces[i].from < pieces[i].to && (wanted > 0 || pieces[i].newest_s >= oldest_s)))
+            pieces[kept++] = pieces[i];
+    }
+    grep->pieces.length = kept * sizeof *pieces;
+    return status;
+}
+
+/* Each piece is merged as a topic of its own, so a line from a wrong clock does not hold up later ones. */
+static int merge_pieces(struct grep *grep, struct named_source *named, struct service *log, uint64_t end)
+{
+    const bool has_many = grep->pieces.length > sizeof(struct period_piece) && grep->tail.info.has_logged_times;
+    int status = has_many && grep->last != UNSET ? drop_old_pieces(grep, &named->source) : CLI_OK;
+    size_t count;
+    struct period_piece *pieces = period_pieces(&grep->pieces, &count);
 
     grep->merge.topic_count = grep->tail.found_count;
     for (size_t i = 0; status == CLI_OK && i < count; i++) {

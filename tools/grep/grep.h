@@ -23,6 +23,10 @@ struct grep {
     struct merge merge;
     struct named_source *sources;
     struct buffer pieces; /* of the topic that is being searched */
+    struct {
+        uint64_t sequence; /* 0: none */
+        uint64_t lines;
+    } counted; /* with -n: so many lines of that topic come before this entry, so that no piece counts them again */
     struct chunk excerpt;
     struct buffer excerpt_entries; /* the items of that chunk's entries */
 };

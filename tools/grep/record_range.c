@@ -139,7 +139,7 @@ enum walrus_code record_range_widen(const struct replay *replay, struct period_p
     enum walrus_code code = WALRUS_OK;
 
     for (size_t i = 0; i < count && code == WALRUS_OK; i++) {
-        struct period_piece piece = {MAX(all[i].from, limits.from), all[i].to};
+        struct period_piece piece = {MAX(all[i].from, limits.from), all[i].to, all[i].oldest_s, all[i].newest_s};
 
         if (piece.from >= piece.to)
             continue;

@@ -295,6 +295,21 @@ def check_backlogs(hub, times, lines):
     same("a count", walrus("-D", hub, "grep", "-c", *period, "line", "two/a.log"), [b"4450"])
 
 
+def two_zones_in_one_file():
+    """Each other line is an hour behind, so each piece of a range has one line or two."""
+    times = [OLD + n * 61 * SECOND - n % 2 * 3600 * SECOND for n in range(3000)]
+    lines = [f"{stamp(each)} {'rare' if n % 7 == 0 else 'usual'}" for n, each in enumerate(times)]
+    write("zones.log", *lines)
+    copy("rules", "zones.log")
+    rare = [(times[n], f"{n + 1}:{lines[n]}".encode()) for n in range(0, len(lines), 7)]
+    search = "-D", "rules", "grep", "-n", "rare", "zones.log"
+    same("a numbered merge", walrus(*search, "--merge"), [line for _, line in sorted(rare)])
+    for count in 1, 20, 1000:
+        same("the last lines", walrus(*search, "--last", count), [line for _, line in sorted(rare)[-count:]])
+    same("a numbered range", walrus(*search, "--since", at(times[2000]), "--until", at(times[2100])),
+         [line for each, line in rare if times[2000] <= each < times[2100]])
+
+
 def times_travel():
     with served("hub") as hub:
         times, lines = two_backlogs(hub)
@@ -390,6 +405,7 @@ def main(mode):
     lines_without_a_time()
     impossible_times()
     the_repeated_hour_over_two_runs()
+    two_zones_in_one_file()
     times_travel()
 
 
