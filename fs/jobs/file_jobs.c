@@ -262,11 +262,7 @@ static bool write_jobs(struct request *request, bool may_wait)
         return false;
     }
     int status = run_commands(request, open_file_of(request));
-    if (status == 0) {
-        fuse_reply_write(request->req, request->size);
-    } else {
-        fuse_reply_err(request->req, status);
-    }
+    request_reply_write(request, status);
     return true;
 }
 

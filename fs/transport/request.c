@@ -109,3 +109,12 @@ void request_release(struct request *request)
     request_note_activity(request->source->host);
     request->source->release(request);
 }
+
+void request_reply_write(const struct request *request, int status)
+{
+    if (status == 0) {
+        fuse_reply_write(request->req, request->size);
+    } else {
+        fuse_reply_err(request->req, status);
+    }
+}

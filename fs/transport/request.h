@@ -140,4 +140,7 @@ struct request *request_current(void);
 /* Gives the memory of a request whose handler is done back. Any thread. */
 void request_release(struct request *request);
 
+/* Answers a write: all of its bytes were taken if `status` is 0, and otherwise it fails with that errno. */
+void request_reply_write(const struct request *request, int status);
+
 #endif

@@ -427,11 +427,7 @@ static bool batch_write(struct request *request, bool may_wait)
     session->is_lost = false;
     kept_file_note_write(&file->kept, request->requester.unique, status);
     open_file_unlock(file);
-    if (status == 0) {
-        fuse_reply_write(request->req, request->size);
-    } else {
-        fuse_reply_err(request->req, status);
-    }
+    request_reply_write(request, status);
     return true;
 }
 

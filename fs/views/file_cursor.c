@@ -259,11 +259,7 @@ static bool write_cursor(struct request *request, bool may_wait)
     /* Some programs write the newline apart from the position. A blank write without a position before it is wrong. */
     bool ends_line = request->offset > 0 && word_is(request->data, request->size, "");
     int status = ends_line ? 0 : move_cursor(request, open_file_of(request));
-    if (status == 0) {
-        fuse_reply_write(request->req, request->size);
-    } else {
-        fuse_reply_err(request->req, status);
-    }
+    request_reply_write(request, status);
     return true;
 }
 

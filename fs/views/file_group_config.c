@@ -136,11 +136,7 @@ static bool write_group_config(struct request *request, bool may_wait)
     }
     const int status = change(request, text_file_pending(file));
     open_file_unlock(file);
-    if (status == 0) {
-        fuse_reply_write(request->req, request->size);
-    } else {
-        fuse_reply_err(request->req, status);
-    }
+    request_reply_write(request, status);
     return true;
 }
 

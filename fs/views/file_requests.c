@@ -424,11 +424,7 @@ static bool write_request(struct request *request, bool may_wait)
     }
     int status = add_to_request(request, file);
     open_file_unlock(file);
-    if (status == 0) {
-        fuse_reply_write(request->req, request->size);
-    } else {
-        fuse_reply_err(request->req, status);
-    }
+    request_reply_write(request, status);
     return true;
 }
 

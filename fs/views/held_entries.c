@@ -552,11 +552,7 @@ static void reply_locked(struct request *request, struct open_file *file, int st
         waiting_end_reads(file->waiting, file);
         waiting_poll_notify(file->waiting, &file->poll);
     }
-    if (status == 0) {
-        fuse_reply_write(request->req, request->size);
-    } else {
-        fuse_reply_err(request->req, status);
-    }
+    request_reply_write(request, status);
 }
 
 /* ---- an `ack` in two steps ---- */
