@@ -402,7 +402,7 @@ enum walrus_code walrus_cursor_take_jobs(struct walrus_cursor *cursor, const str
         terms.max_deliveries > 0 && (settings == &stored || is_groups_target(cursor, settings->dead_letter));
     terms.stops_before_last = (flags & WALRUS_BEFORE_LAST) != 0;
     api_prepare_timer(topic->log);
-    worker_mark_set(cursor->shared, (flags & (WALRUS_NONBLOCK | WALRUS_AT_HAND)) == 0);
+    code = worker_mark_set(cursor->shared, (flags & (WALRUS_NONBLOCK | WALRUS_AT_HAND)) == 0, &own);
     PROBE3(read_begin, topic->id, topic->name, PROBE_READ_TAKE);
     struct expiring expiring = {flags, terms.max_deliveries > 0 ? settings->dead_letter : nullptr};
     while (code == WALRUS_OK) {

@@ -24,6 +24,9 @@ enum {
 #define FIRST_GENERATION_MAX 8u
 #define FIRST_TOPIC_ID_MAX UINT32_MAX
 
+/* In the place of the trimmed time, which only a head has. */
+#define WORKER_MARK 1u
+
 #define COVERED_BYTES (CURSOR_COPY_BYTES - 4u) /* by the checksum, which comes first */
 
 static uint32_t checksum(const uint8_t bytes[CURSOR_COPY_BYTES], uint64_t log_id, uint64_t slot)
@@ -45,7 +48,7 @@ void cursor_copy_encode(const struct cursor_record *record, uint64_t log_id, uin
     store_le64(bytes + AT_SEQUENCE, record->sequence);
     store_le64(bytes + AT_OFFSET, record->offset);
     store_le64(bytes + AT_TIME_NS, record->time_ns);
-    store_le64(bytes + AT_TRIMMED_NS, record->trimmed_ns);
+    store_le64(bytes + AT_TRIMMED_NS, record->has_workers ? WORKER_MARK : record->trimmed_ns);
     store_le32(bytes + AT_CRC, checksum(bytes, log_id, slot));
 }
 
@@ -54,6 +57,7 @@ void cursor_slot_encode(const struct cursor_record *record, uint64_t log_id, uin
 {
     struct cursor_record copy = *record;
     copy.trimmed_ns = 0; /* see is_plausible() and is_unfinished() */
+    copy.has_workers = record->has_workers && !record->first;
     for (unsigned i = 0; i < 2; i++, copy.generation--)
         cursor_copy_encode(&copy, log_id, slot, bytes + copy.generation % 2 * CURSOR_COPY_BYTES);
 }
@@ -71,7 +75,9 @@ bool cursor_copy_decode(const uint8_t bytes[CURSOR_COPY_BYTES], uint64_t log_id,
     record->sequence = load_le64(bytes + AT_SEQUENCE);
     record->offset = load_le64(bytes + AT_OFFSET);
     record->time_ns = load_le64(bytes + AT_TIME_NS);
-    record->trimmed_ns = load_le64(bytes + AT_TRIMMED_NS);
+    const uint64_t last_word = load_le64(bytes + AT_TRIMMED_NS);
+    record->has_workers = record->group_id != CURSOR_GROUP_RETAINED && last_word == WORKER_MARK;
+    record->trimmed_ns = record->has_workers ? 0 : last_word;
     return true;
 }
 
@@ -96,7 +102,7 @@ static bool is_plausible(const uint8_t copy[CURSOR_COPY_BYTES], unsigned index, 
     claim->group_id = load_le64(copy + AT_GROUP_ID);
     claim->generation = load_le64(copy + AT_GENERATION);
     return claim->topic_id != 0 && claim->generation % 2 == index && claim->generation < GENERATION_MAX &&
-           load_le64(copy + AT_TRIMMED_NS) == 0;
+           load_le64(copy + AT_TRIMMED_NS) <= WORKER_MARK;
 }
 
 static void look_at_damaged(const uint8_t bytes[CURSOR_SLOT_BYTES], uint64_t log_id, uint64_t slot,

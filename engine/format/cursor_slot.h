@@ -40,6 +40,7 @@ struct cursor_record {
     uint64_t time_ns;
     uint64_t trimmed_ns; /* of a head: the time of the entry before it, or 0 */
     uint32_t epoch; /* of the cursor's records in the queue file; 0: it has none */
+    bool has_workers; /* of a cursor, see worker_mark.h; a first write leaves it out */
     bool first; /* nothing in the slot counts yet: to be written to both copies (cursor_slot_encode()) */
 };
 

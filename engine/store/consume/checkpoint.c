@@ -48,6 +48,7 @@ static struct cursor_record next_record(struct group_cursor *cursor, struct curs
         .offset = place.offset,
         .time_ns = stamp_time_ns(),
         .epoch = queue_stream_epoch(cursor->checkpoint.stream),
+        .has_workers = atomic_load(&cursor->checkpoint.has_worker_mark),
         .first = cursor->checkpoint.generation == 0,
     };
 }

@@ -250,6 +250,7 @@ enum walrus_code group_cursor_restore(struct walrus_topic *topic, struct group *
     cursor->opened_first = topic->first.sequence;
     cursor->checkpoint.durable_offset = record->offset;
     cursor->checkpoint.checkpointed_ns = record->time_ns;
+    atomic_store(&cursor->checkpoint.has_worker_mark, record->has_workers);
     cursor->claims.position.sequence = sequence;
     cursor->claims.position.offset = sequence == record->sequence ? record->offset : 0;
     atomic_store(&cursor->durable_sequence, sequence);

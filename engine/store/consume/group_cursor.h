@@ -52,6 +52,7 @@ struct cursor_checkpoint {
     uint64_t generation;         /* of the slot's durable copy */
     uint64_t highest_generation; /* ever written to it */
     bool put_back_due;           /* a checkpoint failed, and so did writing over what it may have left */
+    atomic_bool has_worker_mark; /* each record gets it (worker_mark.h); also used without the lock */
     uint64_t durable_offset;     /* 0: unknown */
     uint64_t checkpointed_ns;
     uint64_t durable_block; /* first sequence of the block that holds durable_sequence, when somebody last looked */

@@ -11,6 +11,7 @@
 struct given_cursor {
     struct walrus_cursor *handle; /* NULL: its slot was not written */
     struct checkpoint_write write;
+    bool has_workers;
 };
 
 static enum walrus_code begin_cursor(struct walrus_topic *topic, struct group *group, struct given_cursor *given,
@@ -42,8 +43,8 @@ enum walrus_code successor_give_cursors(struct walrus_topic *topic, struct walru
     for (size_t i = 0; i < count; i++) {
         if (given && code == WALRUS_OK)
             code = begin_cursor(topic, models[i]->group, &given[i], error);
-        if (given && given[i].handle && worker_mark_is_set(models[i]))
-            worker_mark_set(given[i].handle->shared, true);
+        if (given)
+            given[i].has_workers = worker_mark_is_set(models[i]);
         group_cursor_release(models[i]);
     }
     for (size_t i = 0; given && i < count; i++) {
@@ -55,6 +56,8 @@ enum walrus_code successor_give_cursors(struct walrus_topic *topic, struct walru
         pthread_mutex_lock(&cursor->lock);
         checkpoint_end_locked(cursor, &given[i].write, code == WALRUS_OK);
         pthread_mutex_unlock(&cursor->lock);
+        if (code == WALRUS_OK && given[i].has_workers)
+            code = worker_mark_set(cursor, true, error);
         group_cursor_leave(given[i].handle);
     }
     free(given);

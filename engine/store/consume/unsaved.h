@@ -1,7 +1,7 @@
 /*
  * unsaved.h - notes the state of consumers that a full disk has left in memory.
  *
- * A call that goes on without its records (queue_state.h) or notes (offsets.c, worker_mark.c) tells the janitor,
+ * A call that goes on without its records (queue_state.h) or notes (offsets.c) tells the janitor,
  * because no later call may come. The janitor stores the state soon after there is space again (unsaved_retry.h). A
  * replica does not need this, because a snapshot restores it after a crash.
  */

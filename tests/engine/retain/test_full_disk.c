@@ -7,6 +7,7 @@
 #include "consuming.h"
 #include "grouping.h"
 
+#include "store/consume/worker_mark.h"
 #include "store/state/log_state.h"
 
 #define ENTRY_BYTES 999u
@@ -96,31 +97,71 @@ static void consuming_gives_space_back(void **state)
     temp_log_close(temp);
 }
 
-/* The ballast is for the writes that free space, so the notes of many first workers must wait for room. */
-static void marks_of_workers_wait_for_room(void **state)
+static void take_first_jobs_on_a_full_disk(struct temp_log *temp, void *context)
+{
+    (void)context;
+    for (size_t i = 0; i < MANY; i++) {
+        char name[16];
+        name_of(i, name);
+        struct walrus_cursor *cursor = open_cursor(line_topic(temp, name), "g");
+        struct walrus_entries entries = {};
+        REQUIRE(walrus_cursor_take_jobs(cursor, &(struct walrus_read_limits){.max_entries = 1}, 0, nullptr, &entries,
+                                        nullptr, &failure) == WALRUS_OK);
+        walrus_entries_free(&entries);
+        if (i == 0)
+            fill(temp);
+    }
+}
+
+static bool has_mark(struct temp_log *temp, size_t number)
+{
+    char name[16];
+    name_of(number, name);
+    struct walrus_topic *topic = line_topic(temp, name);
+    const bool is_marked = topic->cursors && worker_mark_has_jobs(topic->cursors);
+    walrus_topic_close(topic);
+    return is_marked;
+}
+
+/* The ballast is for the writes that free space, so the marks of many first workers must not draw on it. */
+static void marks_of_workers_outlast_a_kill(void **state)
 {
     constexpr uint64_t NOTE_BYTES_MIN = 32;
     struct temp_log *temp = *state;
     full_log(temp, MANY, WALRUS_RETAIN_ALL);
     temp_limit_disk(temp, 2 * log_disk_bytes(temp));
     create_group(temp, "g");
-    for (size_t i = 0; i < MANY; i++) {
+    for (size_t i = 0; i < MANY; i += 2) { /* the others get their cursor from the worker */
         char name[16];
         name_of(i, name);
         struct walrus_topic *topic = line_topic(temp, name);
         struct walrus_cursor *cursor = open_cursor(topic, "g");
-        struct walrus_entries entries = {};
-        OK(walrus_cursor_take_jobs(cursor, &(struct walrus_read_limits){.max_entries = 1}, 0, nullptr, &entries, nullptr,
-                                   &failure));
-        walrus_entries_free(&entries);
+        read_expect(cursor, 0, 1);
         close_cursor(cursor);
         walrus_topic_close(topic);
-        if (i == 0)
-            fill(temp);
     }
+    temp_log_close(temp);
+    in_child(temp, take_first_jobs_on_a_full_disk, nullptr);
     assert_true(file_size(temp, ".notes") < MANY * NOTE_BYTES_MIN);
-    temp_limit_disk(temp, 2 * log_disk_bytes(temp));
-    EVENTUALLY(file_size(temp, ".notes") >= MANY * NOTE_BYTES_MIN);
+    temp_limit_disk(temp, 0);
+    temp_log_open(temp);
+    for (size_t i = 0; i < MANY; i++)
+        assert_true(has_mark(temp, i));
+
+    /* A mark stays while its cursor moves, and ends with it. */
+    struct walrus_topic *topic = line_topic(temp, "topic1");
+    for (unsigned round = 0; round < 2; round++) {
+        struct walrus_cursor *cursor = open_cursor(topic, "g");
+        read_expect(cursor, 0, 3);
+        close_cursor(cursor);
+        walrus_topic_close(topic);
+        temp_log_close(temp);
+        temp_log_open(temp);
+        assert_int_equal(has_mark(temp, 1), round == 0);
+        topic = line_topic(temp, "topic1");
+        OK(walrus_cursor_delete(topic, "g", &failure));
+    }
+    walrus_topic_close(topic);
     temp_log_close(temp);
 }
 
@@ -304,7 +345,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         LOG_TEST(a_topic_can_be_trimmed),
         LOG_TEST(consuming_gives_space_back),
-        LOG_TEST(marks_of_workers_wait_for_room),
+        LOG_TEST(marks_of_workers_outlast_a_kill),
         LOG_TEST(topics_can_be_deleted),
         LOG_TEST(names_leave_room_for_deletions),
         LOG_TEST(cursors_leave_slots_for_heads),
