@@ -21,6 +21,7 @@
 #include "store/jobs/job_list.h"
 #include "store/state/log_state.h"
 #include "store/topic/key_filters.h"
+#include "store/topic/topic_table.h"
 #include "store/topic/watch.h"
 
 #define ANSWERS_KEPT_MS 3600000U
@@ -112,6 +113,19 @@ const char *walrus_answers_name(const struct walrus_log *log)
 }
 
 /* A user who may create topics could create this one first, and would then read the answers of all others. */
+static bool may_hold_answers(const struct walrus_node *node, const struct walrus_node *root)
+{
+    return node->kind == WALRUS_NODE_TOPIC &&
+           (node->attributes.uid == 0 || node->attributes.uid == root->attributes.uid);
+}
+
+static enum walrus_code ensure_transit(struct walrus_log *log, struct walrus_error *error)
+{
+    const enum walrus_code code =
+        walrus_namespace_create(log, WALRUS_TRANSIT_NAMESPACE, &(struct walrus_attributes){.mode = 0700}, error);
+    return code == WALRUS_E_EXISTS ? WALRUS_OK : code;
+}
+
 static enum walrus_code ensure_topic(struct walrus_log *log, bool may_create, struct walrus_node *node,
                                      struct walrus_error *error)
 {
@@ -120,8 +134,7 @@ static enum walrus_code ensure_topic(struct walrus_log *log, bool may_create, st
     struct walrus_node root = {0};
     (void)walrus_lookup(log, "", &root, NULL);
     enum walrus_code code = walrus_lookup(log, name, node, error);
-    const bool has_other_owner = node->attributes.uid != 0 && node->attributes.uid != root.attributes.uid;
-    if (code == WALRUS_OK && (node->kind != WALRUS_NODE_TOPIC || has_other_owner))
+    if (code == WALRUS_OK && !may_hold_answers(node, &root))
         return error_set(error, WALRUS_E_INVALID, EACCES,
                          "the name '%s' is reserved for the answers of jobs; rename or remove what has it", name);
     if (code != WALRUS_E_NOT_FOUND || !may_create)
@@ -130,12 +143,48 @@ static enum walrus_code ensure_topic(struct walrus_log *log, bool may_create, st
         .attributes = {.uid = root.attributes.uid, .gid = root.attributes.gid, .mode = ANSWERS_MODE},
         .framing = WALRUS_FRAMING_WRITE,
         .retention = {WALRUS_RETAIN_AGE, ANSWERS_KEPT_MS}};
-    if (log->is_replica)
-        code = walrus_namespace_create(log, WALRUS_TRANSIT_NAMESPACE, &(struct walrus_attributes){.mode = 0700}, error);
-    if (!log->is_replica || code == WALRUS_OK || code == WALRUS_E_EXISTS)
+    code = log->is_replica ? ensure_transit(log, error) : WALRUS_OK;
+    if (code == WALRUS_OK)
         code = walrus_topic_open(log, name, WALRUS_CREATE, &settings, &topic, error);
     walrus_topic_close(topic);
     return code;
+}
+
+/* The time of the last answer in the topic. 0 if it has none, or is no topic of answers. */
+static uint64_t last_answer_ns(struct walrus_log *log, const char *name)
+{
+    struct walrus_node root = {};
+    struct walrus_node node = {};
+    struct walrus_topic *topic = nullptr;
+    struct walrus_topic_info info = {};
+    struct walrus_entries entries = {};
+    struct walrus_field key;
+    uint64_t time_ns = 0;
+    (void)walrus_lookup(log, "", &root, nullptr);
+    if (walrus_lookup(log, name, &node, nullptr) == WALRUS_OK && may_hold_answers(&node, &root) &&
+        walrus_topic_open(log, name, 0, nullptr, &topic, nullptr) == WALRUS_OK &&
+        walrus_topic_info(topic, &info, nullptr) == WALRUS_OK && info.next_sequence > info.first_sequence &&
+        walrus_read_entries(topic, &(struct walrus_position){.sequence = info.next_sequence - 1},
+                            &(struct walrus_read_limits){.max_entries = 1}, &entries, nullptr) == WALRUS_OK &&
+        entries.count > 0 &&
+        walrus_metadata_find(walrus_entry_metadata(entries.items), WALRUS_FIELD_KEY, nullptr, &key) &&
+        key.value.length == KEY_BYTES)
+        time_ns = entries.items->time_ns;
+    walrus_entries_free(&entries);
+    walrus_topic_close(topic);
+    return time_ns;
+}
+
+/* A log that has been both single and a replica has both topics. The one that it used last stays in use. */
+enum walrus_code walrus_answers_take_over(struct walrus_log *log, struct walrus_error *error)
+{
+    const char *name = walrus_answers_name(log);
+    bool is_kept = false;
+    if (last_answer_ns(log, WALRUS_ANSWERS_TOPIC) <= last_answer_ns(log, name))
+        return WALRUS_OK;
+    const enum walrus_code code = ensure_transit(log, error);
+    return code == WALRUS_OK ? names_rename_topic(log, WALRUS_ANSWERS_TOPIC, name, RENAME_DELETES, &is_kept, error)
+                             : code;
 }
 
 /* A recursive chmod of the mount also opens this topic, which would show the answers of queues that are private. */

@@ -110,6 +110,9 @@ bool walrus_entry_is_call(const struct walrus_entry *entry, const char *group);
 /* The name of the topic that has this log's answers. */
 const char *walrus_answers_name(const struct walrus_log *log);
 
+/* For a replica that founds a cluster: gives that name to the answers that the log has stored as a single log. */
+enum walrus_code walrus_answers_take_over(struct walrus_log *log, struct walrus_error *error);
+
 /*
  * Prepares the results for WALRUS_ANSWER for walrus_cursor_finish(). There must be none, or one for each job of `runs`
  * in their order. Those of jobs that are no calls are taken out of the list. The others then point into `*labels`,

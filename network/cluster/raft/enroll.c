@@ -4,6 +4,8 @@
 #include <inttypes.h>
 #include <sys/param.h>
 
+#include <walrus/walrus_calls.h>
+
 #include "service/base/clock.h"
 #include "service/base/random_id.h"
 #include "service/base/say.h"
@@ -130,6 +132,8 @@ static enum walrus_code found(struct replica *replica, struct walrus_error *erro
         code = check_undamaged(replica, error);
     if (code == WALRUS_OK)
         code = take_revocations(replica, error);
+    if (code == WALRUS_OK)
+        code = walrus_answers_take_over(replica->service->log, error);
     if (code == WALRUS_OK)
         code = note_new_member(replica, true, error);
     if (code == WALRUS_OK)

@@ -156,6 +156,24 @@ class Members(unittest.TestCase):
             with self.assertRaisesRegex(RuntimeError, "replica"):
                 second.walrus("produce", "shop/orders", input="d\n")
 
+    def test_a_cluster_finds_the_answers_of_the_log_that_it_is_founded_on(self):
+        with Cluster(*FLAGS) as cluster, Cluster(*FLAGS) as other:
+            def call(node, job):
+                node.walrus("produce", "--call", "calls", input=job + "\n")
+                node.walrus("consume", "calls", "--exec", "tr a-z A-Z")
+
+            first, restored = cluster.prepare(1), other.prepare(7)
+            call(first, "single")
+            first.walrus("backup", restored.data)
+            first.start()
+            cluster.nodes.append(first)
+            second, = cluster.add(2)
+            restored.start()
+            for node in second, restored:
+                call(node, "cluster")
+                for sequence, answer in enumerate(("SINGLE\n", "CLUSTER\n")):
+                    self.assertEqual(node.walrus("job", "wait", "--answer", "calls", sequence), answer)
+
     def test_open_files_outlast_a_catch_up(self):
         with Cluster(*FLAGS, "--raft-log-bytes", "16K", "--claim-timeout", "1h") as cluster:
             one, two, slow = cluster.add(1, 2, 3)

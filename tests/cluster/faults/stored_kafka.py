@@ -82,7 +82,7 @@ class StoredKafka(unittest.TestCase):
                 node.start()
                 kafka_state(node, "check")
                 if has_level_8_state(archive):
-                    for action in "check-refusal", "check", "check-packs", "check-deleted":
+                    for action in "check-answers", "check-refusal", "check", "check-packs", "check-deleted":
                         rule_state(node, action, "log")
                 if has_level_7_state(archive):
                     check_workers_are_known(node, "log")
