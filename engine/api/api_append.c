@@ -299,7 +299,9 @@ enum walrus_code walrus_append_once(struct walrus_topic *topic, struct walrus_nu
     struct room_wanted wanted = {.flags = flags};
     const unsigned redriven = log_steers_jobs(topic->log) ? WALRUS_REDRIVEN : 0;
     const unsigned lines = !batch->metadata && log_has_level(topic->log, 8) ? WALRUS_LINES : 0;
-    enum walrus_code code = api_check_flags(flags, WALRUS_DURABLE | WALRUS_KEEP_REPEATS | redriven | lines, error);
+    const unsigned nonblock = topic->log->is_replica ? 0 : WALRUS_NONBLOCK;
+    enum walrus_code code =
+        api_check_flags(flags, WALRUS_DURABLE | WALRUS_KEEP_REPEATS | redriven | lines | nonblock, error);
     if (code == WALRUS_OK)
         code = check_numbered(topic->log, batch, &wanted.bytes, error);
     if (code != WALRUS_OK)
@@ -324,7 +326,9 @@ enum walrus_code walrus_append_once(struct walrus_topic *topic, struct walrus_nu
                                  (struct append_terms){.producer = &turn}, flags, later, receipt, &own);
     while (api_retry_append(topic->log, &wanted, &code, &own));
     /* The first batch may still wait for its sync, or may not have asked for one. */
-    if (turn.is_repeat)
+    if (turn.is_repeat && turn.must_be_durable && (flags & WALRUS_NONBLOCK))
+        code = error_set(&own, WALRUS_E_WOULD_BLOCK, 0, "append to '%s' would wait", topic->name);
+    else if (turn.is_repeat)
         code = turn.must_be_durable ? topic_sync_all(topic, &own) : WALRUS_OK;
     PROBE4(batch_end, topic->id, batch->entry_count, wanted.bytes, code);
     free(turn.spare);

@@ -5,10 +5,7 @@
  * The ledger ends with the mount, and some daemons have none. So a line that a close has promised also has a note in
  * the log's directory (line_note.h), until it is appended or a write continues it.
  *
- * The last close notes in both where the topic ends, and only then appends. A successor that finds such a note
- * looks for the line from there on, and appends it only if it is missing. An entry does not name its writer, so an
- * equal line that somebody else has appended since the note passes for it. The mount's own last lines do not, because
- * they take turns (close_list.h).
+ * Both have the line's stamp (line_stamp.h), so a successor can append the line without knowing how far that had come.
  *
  * The file is locked during each call, or has no other user.
  */
@@ -22,14 +19,12 @@
 struct handover;
 struct handover_record;
 struct open_file;
-struct service_topic;
 
 /* Starts zeroed. */
 struct closed_line {
-    bool may_be_appended; /* the file's first HELD line, */
-    uint64_t earliest;    /* with this sequence or a later one */
-    uint64_t closed_ns;   /* the latest close by a writer, which orders the lines for a successor */
-    bool was_only_line;   /* of its file, when its note was last looked at */
+    struct line_stamp stamp; /* for the file's first HELD line */
+    uint64_t closed_ns;      /* the latest close by a writer, which orders the lines for a successor */
+    bool was_only_line;      /* of its file, when its note was last looked at */
     struct kept_line copy;
     struct line_note note;
 };
@@ -41,21 +36,16 @@ void closed_line_keep(struct closed_line *closed, const struct open_file *file, 
 [[nodiscard]] enum walrus_code closed_line_append(struct closed_line *closed, struct open_file *file,
                                                   struct lines *lines, unsigned flags, struct walrus_error *error);
 
-/* Looks for an entry that equals `line`, from the sequence `earliest` up to `end`. WALRUS_E_RANGE: some were freed. */
-[[nodiscard]] enum walrus_code closed_line_search(struct service_topic *topic, uint64_t earliest, uint64_t end,
-                                                  struct walrus_slice line, bool *is_stored,
-                                                  struct walrus_error *error);
-
 /* True if a close of the file would sync the note. */
 bool closed_line_is_durable(const struct open_file *file, const struct lines *lines);
 
-void closed_line_save(const struct closed_line *closed, struct handover *state);
+void closed_line_save(const struct closed_line *closed, const struct lines *lines, struct handover *state);
 
 /* Call it after the lines were restored. */
 void closed_line_restore(struct closed_line *closed, const struct open_file *file, const struct lines *lines,
                          const struct handover_record *record);
 
-/* A note stays, for the successor. */
-void closed_line_fini(struct closed_line *closed);
+/* A line that is still HELD keeps its note and its stamp, for the successor. */
+void closed_line_fini(struct closed_line *closed, const struct lines *lines);
 
 #endif

@@ -103,11 +103,6 @@ uint64_t file_append_closed_ns(const struct open_file *file)
     return lines_first_held(&appending->lines)->has_closed ? appending->closed.closed_ns : 0;
 }
 
-bool file_append_is_in_doubt(const struct open_file *file)
-{
-    return file_append_holds_line(file) && ((const struct appending *)file->state)->closed.may_be_appended;
-}
-
 void file_append_keep_line(struct open_file *file)
 {
     struct appending *appending = file->state;
@@ -449,15 +444,6 @@ void file_append_rewind(struct open_file *file, uint64_t offset)
     atomic_store(&((struct appending *)file->state)->write_end, offset);
 }
 
-static void reply_write(struct request *request, int status)
-{
-    if (status == 0) {
-        fuse_reply_write(request->req, request->size);
-    } else {
-        fuse_reply_err(request->req, status);
-    }
-}
-
 static void complete_write(struct request *request)
 {
     struct open_file *file = open_file_of(request);
@@ -482,7 +468,7 @@ static void complete_write(struct request *request)
         kept_file_note_write(&file->kept, request->requester.unique, status);
         open_file_unlock(file);
     }
-    reply_write(request, status);
+    request_reply_write(request, status);
 }
 
 static bool handle_write(struct request *request, bool may_wait)
@@ -509,7 +495,7 @@ static bool handle_write(struct request *request, bool may_wait)
     kept_file_note_write(&file->kept, request->requester.unique, status == LINE_IN_FLIGHT ? EINPROGRESS : status);
     open_file_unlock(file);
     if (status != LINE_IN_FLIGHT) {
-        reply_write(request, status);
+        request_reply_write(request, status);
         return true;
     }
     request->complete = complete_write;
@@ -578,7 +564,7 @@ static void close_append(struct fs *fs, struct open_file *file)
         (void)send_event(&(struct call){.fs = fs, .file = file, .may_wait = true},
                          &(struct line_event){.type = LINE_LAST_CLOSE});
     }
-    closed_line_fini(&appending->closed);
+    closed_line_fini(&appending->closed, &appending->lines);
     lines_fini(&appending->lines);
     free(appending);
 }
@@ -591,7 +577,7 @@ static void save_append(struct open_file *file, struct handover *state)
     handover_put_number(state, "positioned", appending->positioned);
     handover_put_number(state, "write_end", atomic_load(&appending->write_end));
     binary_write_save(&appending->binary, state);
-    closed_line_save(&appending->closed, state);
+    closed_line_save(&appending->closed, &appending->lines, state);
     lines_save(&appending->lines, state);
 }
 

@@ -25,9 +25,6 @@ pid_t file_append_closed_writer(const struct open_file *file);
 /* For a file that holds a line and has no other user: when its writer closed it. 0 if it has not, or nobody knows. */
 uint64_t file_append_closed_ns(const struct open_file *file);
 
-/* True if a predecessor may have appended that line. No other thread may use the file. */
-bool file_append_is_in_doubt(const struct open_file *file);
-
 /* Gives the ledger's new generation what the file's block has no room for. No other thread may use the file. */
 void file_append_keep_line(struct open_file *file);
 

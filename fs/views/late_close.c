@@ -262,16 +262,9 @@ void late_close_start(struct service *log)
 void late_close_attach(struct fs *fs)
 {
     release_search_set_transport(&fs->transport);
-    /* A line that a crash has left in doubt goes first, or it could take an equal line of a later close for itself. */
     for (uint64_t handle = 1; handle <= fs->files.last_handle; handle++) {
         const struct open_file *file = file_table_find(&fs->files, handle);
-        if (file != nullptr && file_append_is_in_doubt(file)) {
-            close_list_release(file);
-        }
-    }
-    for (uint64_t handle = 1; handle <= fs->files.last_handle; handle++) {
-        const struct open_file *file = file_table_find(&fs->files, handle);
-        if (file != nullptr && file_append_holds_line(file) && !file_append_is_in_doubt(file)) {
+        if (file != nullptr && file_append_holds_line(file)) {
             close_list_inherit(file, file_append_closed_ns(file));
         }
     }

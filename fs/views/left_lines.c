@@ -6,8 +6,8 @@
 
 #include "fs/state/open_file.h"
 #include "fs/views/close_list.h"
-#include "fs/views/closed_line.h"
 #include "fs/views/line_note.h"
+#include "fs/views/line_stamp.h"
 #include "service/base/clock.h"
 #include "service/base/say.h"
 #include "service/base/wait_scope.h"
@@ -35,31 +35,8 @@ static thread_local bool appends_here;
 
 /* ---- one line ---- */
 
-/* The sync passes through a cluster's log, so an append that is still on its way there has its outcome afterwards. */
-static enum walrus_code append_once(struct found_note *found, struct service_topic *topic, struct walrus_slice line,
-                                    struct walrus_error *error)
-{
-    struct line_facts *facts = &found->facts;
-    struct walrus_topic_info info;
-    bool is_stored = false;
-    enum walrus_code code = facts->may_be_appended ? service_topic_sync(topic, error) : WALRUS_OK;
-    if (code == WALRUS_OK) {
-        code = service_topic_info_awaited(topic, &info, error);
-    }
-    if (code == WALRUS_OK && facts->may_be_appended) {
-        code = closed_line_search(topic, facts->earliest, info.next_sequence, line, &is_stored, error);
-    }
-    if (code != WALRUS_OK || is_stored) {
-        return code;
-    }
-    facts->handle = 0;
-    facts->may_be_appended = true;
-    facts->earliest = info.next_sequence;
-    line_note_store(&found->note, facts, line, true);
-    return service_append(topic, line.data, line.length, facts->is_durable ? WALRUS_DURABLE : 0, nullptr, error);
-}
-
-static enum walrus_code append_noted(struct found_note *found, struct walrus_slice line, struct walrus_error *error)
+static enum walrus_code append_noted(const struct found_note *found, struct walrus_slice line,
+                                     struct walrus_error *error)
 {
     const struct line_facts *facts = &found->facts;
     const struct topic_identity wanted = {
@@ -67,7 +44,7 @@ static enum walrus_code append_noted(struct found_note *found, struct walrus_sli
     struct service_topic *topic = nullptr;
     enum walrus_code code = service_topic_reopen(left.log, &wanted, &topic, READ_FRESH, error);
     if (code == WALRUS_OK) {
-        code = append_once(found, topic, line, error);
+        code = line_stamp_append(facts->stamp, topic, line, facts->is_durable ? WALRUS_DURABLE : 0, error);
         service_topic_close(topic);
     }
     return code;
@@ -142,16 +119,12 @@ static void *settle_all(void * /*unused*/)
     return nullptr;
 }
 
-/* A line that may be appended goes first in its topic, or it could take an equal line of another note for itself. */
 static int compare_notes(const void *left_note, const void *right_note)
 {
     const struct line_facts *a = &((const struct found_note *)left_note)->facts;
     const struct line_facts *b = &((const struct found_note *)right_note)->facts;
     if (a->topic_id != b->topic_id) {
         return a->topic_id < b->topic_id ? -1 : 1;
-    }
-    if (a->may_be_appended != b->may_be_appended) {
-        return a->may_be_appended ? -1 : 1;
     }
     return (a->closed_ns > b->closed_ns) - (a->closed_ns < b->closed_ns);
 }

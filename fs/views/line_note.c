@@ -26,7 +26,7 @@
 static constexpr size_t NAME_BYTES = 32;
 static constexpr size_t NUMBER_MAX = 1 << 24;
 static constexpr size_t PAGE_BYTES = 4096;
-static constexpr uint64_t FORMAT = 1;
+static constexpr uint64_t FORMAT = 2;
 
 /* The line follows this header. A header of zeros promises nothing. */
 enum field {
@@ -37,8 +37,8 @@ enum field {
     FIELD_TOPIC_ID,
     FIELD_TOPIC_CREATED_NS,
     FIELD_CLOSED_NS,
-    FIELD_MAY_BE_APPENDED,
-    FIELD_EARLIEST,
+    FIELD_PRODUCER,
+    FIELD_EPOCH,
     FIELD_IS_DURABLE,
     FIELD_LENGTH,
     FIELD_LINE_SUM,
@@ -178,13 +178,13 @@ static uint64_t sum_of(const struct header *header)
 static struct header header_of(const struct line_facts *facts, size_t length, uint64_t line_sum)
 {
     struct header header = {.fields = {[FIELD_FORMAT] = htole64(FORMAT),
-                                       [FIELD_DAEMON] = htole64(facts->handle != 0 ? notes.daemon : 0),
+                                       [FIELD_DAEMON] = htole64(notes.daemon),
                                        [FIELD_HANDLE] = htole64(facts->handle),
                                        [FIELD_TOPIC_ID] = htole64(facts->topic_id),
                                        [FIELD_TOPIC_CREATED_NS] = htole64(facts->topic_created_ns),
                                        [FIELD_CLOSED_NS] = htole64(facts->closed_ns),
-                                       [FIELD_MAY_BE_APPENDED] = htole64(facts->may_be_appended),
-                                       [FIELD_EARLIEST] = htole64(facts->earliest),
+                                       [FIELD_PRODUCER] = htole64(facts->stamp.producer),
+                                       [FIELD_EPOCH] = htole64(facts->stamp.epoch),
                                        [FIELD_IS_DURABLE] = htole64(facts->is_durable),
                                        [FIELD_LENGTH] = htole64(length),
                                        [FIELD_LINE_SUM] = htole64(line_sum)}};
@@ -220,8 +220,8 @@ static struct found_note note_of(size_t number, const struct header *header)
                                          .topic_created_ns = field_of(header, FIELD_TOPIC_CREATED_NS),
                                          .handle = field_of(header, FIELD_HANDLE),
                                          .closed_ns = field_of(header, FIELD_CLOSED_NS),
-                                         .may_be_appended = field_of(header, FIELD_MAY_BE_APPENDED) != 0,
-                                         .earliest = field_of(header, FIELD_EARLIEST),
+                                         .stamp = {.producer = field_of(header, FIELD_PRODUCER),
+                                                   .epoch = (uint32_t)field_of(header, FIELD_EPOCH)},
                                          .is_durable = is_durable},
                                .is_current = is_durable || is_same_boot};
     memcpy(found.facts.topic_name, header->topic_name, WALRUS_NAME_MAX);
@@ -359,8 +359,7 @@ void line_note_store(struct line_note *note, const struct line_facts *facts, str
                                .length = line.length,
                                .line_sum = line_sum,
                                .header_sum = header_sum,
-                               .is_synced = facts->is_durable,
-                               .may_be_appended = facts->may_be_appended};
+                               .is_synced = facts->is_durable};
     if (status != 0) {
         give_back(note, FILE_ABSENT);
     }
@@ -370,15 +369,14 @@ void line_note_store(struct line_note *note, const struct line_facts *facts, str
     }
 }
 
-/* A note that comes back in a power cut is harmless only if it makes the next start look for its line. */
+/* A synced note must not come back in a power cut: its line may have gone on, or the log may forget its stamp. */
 static bool erase(const struct line_note *note, size_t bytes)
 {
     const int fd = open_file(notes.directory_fd, note->number, O_WRONLY);
     if (fd < 0) {
         return false;
     }
-    const bool must_sync = note->is_synced && !note->may_be_appended;
-    const bool is_erased = write_at(fd, zeros, bytes, 0) == 0 && (!must_sync || fdatasync(fd) == 0);
+    const bool is_erased = write_at(fd, zeros, bytes, 0) == 0 && (!note->is_synced || fdatasync(fd) == 0);
     close(fd);
     return is_erased;
 }

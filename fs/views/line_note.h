@@ -15,15 +15,16 @@
 
 #include <walrus/walrus.h>
 
+#include "fs/views/line_stamp.h"
+
 /* What a note says about its line. */
 struct line_facts {
     char topic_name[WALRUS_NAME_MAX + 1];
     uint64_t topic_id;
     uint64_t topic_created_ns;
-    uint64_t handle; /* of the open file; 0 once a start has found that the file is gone */
+    uint64_t handle; /* of the open file */
     uint64_t closed_ns;
-    bool may_be_appended;
-    uint64_t earliest; /* the lowest sequence that it can have then */
+    struct line_stamp stamp;
     bool is_durable;
 };
 
@@ -34,7 +35,6 @@ struct line_note {
     uint64_t line_sum;
     uint64_t header_sum; /* 0: the file promises nothing now */
     bool is_synced;      /* the promise, so each further call waits for the disk */
-    bool may_be_appended;
 };
 
 /* A note that was there before line_notes_open(). */

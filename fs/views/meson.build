@@ -27,6 +27,7 @@ fs_sources += files(
   'late_close.c',
   'left_lines.c',
   'line_note.c',
+  'line_stamp.c',
   'log_report.c',
   'many_jobs.c',
   'many_replies.c',

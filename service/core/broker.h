@@ -72,7 +72,8 @@ struct service_batch {
     const struct walrus_slice *entries;
     const struct walrus_slice *metadata; /* NULL, or an element for each entry */
     size_t count;
-    unsigned flags; /* WALRUS_DURABLE or 0; with a producer also WALRUS_REDRIVEN and WALRUS_KEEP_REPEATS */
+    /* WALRUS_DURABLE, and WALRUS_NONBLOCK for both steps. With a producer, WALRUS_REDRIVEN and WALRUS_KEEP_REPEATS. */
+    unsigned flags;
     bool has_producer;
     struct service_producer producer;
 

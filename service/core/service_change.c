@@ -524,7 +524,7 @@ enum walrus_code service_batch_start(struct service_batch *batch, struct walrus_
     batch->pending = (struct walrus_pending){0};
     if (!service->backend->applies_inline)
         return start_elsewhere(service, &append, &batch->pending, error);
-    append.pending = &batch->pending;
+    append.pending = (batch->flags & WALRUS_NONBLOCK) == 0 ? &batch->pending : nullptr;
     return service_submit(service, &append, error);
 }
 

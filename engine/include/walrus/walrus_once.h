@@ -59,7 +59,7 @@ struct walrus_numbered_batch {
 /*
  * Appends as walrus_append_with_metadata() does, unless the batch is one of the producer's last five on this topic.
  * Such a repeat succeeds with the first receipt, once that batch is as durable as `flags` and the policy ask. A crash
- * keeps or loses a batch together with its numbers. WALRUS_NONBLOCK is not allowed.
+ * keeps or loses a batch together with its numbers. A replica does not allow WALRUS_NONBLOCK.
  *
  * A new batch has the producer's next number, or a higher epoch and the number 0. An unknown producer may start
  * anywhere. WALRUS_E_EXISTS for a lower epoch, and WALRUS_E_RANGE for any other number.

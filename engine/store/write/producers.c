@@ -300,7 +300,8 @@ bool producers_replay(struct walrus_topic *topic, const struct walrus_entry *ent
     turn.spare = malloc(sizeof(*turn.spare));
     if (!turn.spare)
         return false;
-    note_locked(topic, &turn, (struct walrus_receipt){entry->sequence, entry->offset}, entry->time_ns);
+    /* The producer could not repeat its batch while the log was closed, so its idle time begins now. */
+    note_locked(topic, &turn, (struct walrus_receipt){entry->sequence, entry->offset}, stamp_time_ns());
     free(turn.spare);
     return true;
 }

@@ -104,6 +104,45 @@ static void a_repeat_waits_for_the_first_batch(void **state)
     temp_log_close(temp);
 }
 
+static void a_numbered_append_need_not_wait(void **state)
+{
+    struct temp_log *temp = *state;
+    const struct walrus_producer first = {7, 0, 0};
+    const struct walrus_producer second = {7, 1, 0};
+    temp_log_open(temp);
+    struct walrus_topic *topic = line_topic(temp, "t");
+    assert_int_equal(produce(topic, first, 1, WALRUS_NONBLOCK).code, WALRUS_E_WOULD_BLOCK); /* for the replay note */
+    expect(produce(topic, first, 1, 0), false, 0);
+    expect(produce(topic, first, 1, WALRUS_NONBLOCK), true, 0);
+    assert_int_equal(produce(topic, first, 1, WALRUS_NONBLOCK | WALRUS_DURABLE).code, WALRUS_E_WOULD_BLOCK);
+    struct outcome outcome;
+    EVENTUALLY((outcome = produce(topic, second, 1, WALRUS_NONBLOCK)).code == WALRUS_OK);
+    assert_int_equal(outcome.sequence, 1);
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+}
+
+static void produce_one(struct temp_log *temp, void *context)
+{
+    (void)context;
+    REQUIRE(produce(line_topic(temp, "t"), (struct walrus_producer){7, 0, 0}, 1, WALRUS_DURABLE).code == WALRUS_OK);
+}
+
+static void the_days_after_a_crash_are_no_idle_time(void **state)
+{
+    struct temp_log *temp = *state;
+    const struct walrus_stamp stamp = {.time_ns = clock_realtime_ns() + 3 * DAY_NS};
+    in_child(temp, produce_one, nullptr);
+    (void)walrus_stamp_use(&stamp);
+    temp_log_open(temp);
+    struct walrus_topic *topic = line_topic(temp, "t");
+    const struct outcome outcome = PRODUCE(topic, 1, 7, 0, 0);
+    (void)walrus_stamp_use(nullptr);
+    expect(outcome, true, 0);
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+}
+
 static void idle_producers_are_forgotten(void **state)
 {
     struct temp_log *temp = *state;
@@ -588,6 +627,8 @@ int main(void)
         LOG_TEST(only_an_inspection_shows_the_numbers),
         LOG_TEST(a_repeat_waits_for_the_first_batch),
         LOG_TEST(an_announced_append_has_a_time_of_its_own),
+        LOG_TEST(a_numbered_append_need_not_wait),
+        LOG_TEST(the_days_after_a_crash_are_no_idle_time),
         LOG_TEST(idle_producers_are_forgotten),
         LOG_TEST(damaged_notes_are_reported_and_not_believed),
         LOG_TEST(damaged_notes_are_reported_if_a_segment_differs_from_the_mark),

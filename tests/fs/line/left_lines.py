@@ -19,7 +19,6 @@ from released import require_release  # noqa: E402
 
 APPEND = os.O_WRONLY | os.O_APPEND | os.O_CREAT
 FIELD_BYTES, FIELD_COUNT, HEADER_BYTES = 8, 12, 1160  # see fs/views/line_note.c
-MAY_BE_APPENDED = 7  # the lowest sequence follows it
 
 
 def close_dead(descriptor):
@@ -116,18 +115,28 @@ class Local(Mounted):
         for name, content in {"t.1": b"rotated\n", "t": b"", "gone": b""}.items():
             self.assert_has(name, content)
 
-    def test_a_kill_during_the_append_stores_the_line_once(self):
-        for name, before in ("stored", b"line\n"), ("missing", b"line\nother\n"):
-            self.write(name, before)
-            self.leave(name, b"line")
+    def test_a_kill_after_the_append_stores_the_line_once(self):
+        for later_lines in range(2):  # a later line reuses the producer
+            descriptor = self.leave(name := f"t{later_lines}", b"line")
+            notes = {note: note.read_bytes() for note in self.notes()}
+            os.close(descriptor)
+            for _ in range(later_lines):
+                self.assert_has(name, b"line\n")
+                subprocess.run(["sh", "-c", f"printf line >>{name}"], cwd=self.mnt, check=True)
+            self.assert_has(name, content := b"line\n" * (1 + later_lines))
+            self.crash_for_good()
+            for note, stored in notes.items():
+                note.write_bytes(stored)
+            self.assertEqual(self.start(), "")
+            self.assert_has(name, content)
+
+    def test_an_equal_line_of_another_writer_does_not_count(self):
+        self.leave("t", b"line")
         self.crash_for_good()
-        for note, earliest in zip(self.notes(), (0, 1), strict=True):
-            edit_note(note, MAY_BE_APPENDED * FIELD_BYTES, struct.pack("<QQ", 1, earliest))
-        messages = self.start()
-        self.assertIn("a last line of 'stored' was being appended", messages)
-        self.assertNotIn("a last line of 'missing'", messages)
-        self.assert_has("stored", b"line\n")
-        self.assert_has("missing", b"line\nother\nline\n")
+        (self.work / "input").write_text("line\n")
+        self.walrus("-D", "data", "produce", "t", "input").check_returncode()
+        self.start()
+        self.assert_has("t", b"line\nline\n")
 
     def test_only_a_synced_note_counts_after_a_reboot(self):
         self.walrus("topic", "create", "mnt/each", "sync=each").check_returncode()
@@ -199,6 +208,25 @@ class Node(Writer):
             self.addCleanup(later.kill)
             cluster.start_all(others)
         self.assert_has("t", b"closed\nlater\n")
+
+    def test_the_cluster_knows_which_of_two_equal_lines_it_has(self):
+        cluster = self.enterContext(Cluster())
+        first, second, _ = cluster.found()
+        self.mnt = first.mount
+        self.leave("missing", b"line")
+        descriptor = self.leave("stored", b"line")
+        notes = {note: note.read_bytes() for note in first.data.glob(".line-*")}
+        self.assertEqual(len(notes), 2)
+        os.close(descriptor)
+        self.assert_has("stored", b"line\n")
+        first.kill()
+        for note, stored in notes.items():
+            note.write_bytes(stored)
+        for name in "missing", "stored":
+            subprocess.run(["sh", "-c", f"printf line >>{name} && cat {name} >/dev/null"], cwd=second.mount, check=True)
+        first.start()
+        for name in "missing", "stored":
+            self.assert_has(name, b"line\nline\n")
 
 
 if __name__ == "__main__":

@@ -5,8 +5,7 @@ foreach name : [
   'handover_put_bytes', 'handover_put_number', 'line_note_drop', 'line_note_store', 'line_note_withdraw',
   'refusals_foresee',
   'open_file_unlock', 'refusal', 'report', 'requester_is_dying', 'requester_is_exiting', 'requester_read_state',
-  'service_append', 'service_append_complete', 'service_append_start', 'service_is_sharded', 'service_lookups_wait',
-  'service_read_entries', 'service_seek_sequence', 'walrus_entries_free',
+  'service_append_complete', 'service_append_start', 'service_batch_append', 'service_is_sharded', 'service_lookups_wait',
   'service_topic_info_awaited', 'service_topic_info_with', 'service_topic_name', 'service_topic_sync',
 ]
   mock_topic_wraps += '-Wl,--wrap=' + name

@@ -14,6 +14,7 @@
 #include "fs/views/line_note.h"
 #include "mock_handover.h"
 #include "service/base/invariant.h"
+#include "service/core/broker.h"
 
 #define NO_ANSWER (-100)
 #define SHOWN_BYTES 32U
@@ -33,7 +34,7 @@ static struct handover *ledger;
 static struct handover *whole_state;
 static struct ledger_block block;
 static enum mock_kill coming_kill;
-static bool note_is_in_doubt;
+static struct line_stamp noted_stamp;
 static bool is_dead; /* the handler runs to its end, but changes neither the log nor the ledger */
 
 /* ---- the log ---- */
@@ -48,16 +49,7 @@ static void add_entry(char *list, const void *data, size_t length)
     mock.longest_entry = length > mock.longest_entry ? length : mock.longest_entry;
 }
 
-/* The topic has had one entry before the test, with the sequence 0. Returns nullptr after the last entry. */
-static const char *find_entry(uint64_t sequence)
-{
-    const char *at = mock.stored;
-    for (; sequence > 1 && *at != '\0'; sequence--) {
-        at = strchr(at, '|') + 1;
-    }
-    return *at != '\0' ? at : nullptr;
-}
-
+/* The topic has had one entry before the test. */
 static uint64_t next_sequence(void)
 {
     uint64_t sequence = 1;
@@ -142,46 +134,39 @@ enum walrus_code __wrap_service_append_complete(struct service_topic *topic, con
     return WALRUS_OK;
 }
 
-enum walrus_code __wrap_service_append(struct service_topic *topic, const void *data, size_t length, unsigned flags,
-                                       struct walrus_receipt *receipt, struct walrus_error *error)
+/* The topic's last batch of this producer, or the unused element after those of the others. */
+static struct line_stamp *find_producer(uint64_t id)
 {
-    if ((flags & WALRUS_NONBLOCK) != 0) {
+    struct line_stamp *known = mock.producers;
+    for (; known->producer != 0 && known->producer != id; known++) {
+        INVARIANT(known + 1 < mock.producers + MOCK_PRODUCERS);
+    }
+    return known;
+}
+
+enum walrus_code __wrap_service_batch_append(struct service_batch *batch, struct walrus_error *error)
+{
+    const struct line_stamp stamp = {.producer = batch->producer.id, .epoch = batch->producer.epoch};
+    struct line_stamp *known = find_producer(stamp.producer);
+    INVARIANT(batch->has_producer && batch->count == 1 && batch->producer.first_number == 0);
+    if ((batch->flags & WALRUS_NONBLOCK) != 0) {
         return WALRUS_E_WOULD_BLOCK;
     }
     if (mock.fails) {
         return fail_log(error);
     }
-    INVARIANT(mock.noted[0] == '\0' || note_is_in_doubt); /* a kill would now store the line twice */
+    /* Otherwise a kill would now store the line twice. */
+    INVARIANT(mock.noted[0] == '\0' || (noted_stamp.producer == stamp.producer && noted_stamp.epoch == stamp.epoch));
+    if (known->producer != 0 && stamp.epoch <= known->epoch) {
+        return stamp.epoch < known->epoch ? SERVICE_E_FENCED : WALRUS_OK;
+    }
     if (!is_dead && coming_kill != MOCK_KILL_BEFORE_APPEND) {
-        add_entry(mock.stored, data, length);
-        mock.was_durable = (flags & WALRUS_DURABLE) != 0;
+        add_entry(mock.stored, batch->entries->data, batch->entries->length);
+        mock.was_durable = (batch->flags & WALRUS_DURABLE) != 0;
+        *known = stamp;
     }
     is_dead = coming_kill != MOCK_NO_KILL;
     return WALRUS_OK;
-}
-
-enum walrus_code __wrap_service_seek_sequence(struct service_topic *topic, uint64_t sequence,
-                                              struct walrus_position *position, struct walrus_error *error)
-{
-    *position = (struct walrus_position){.sequence = sequence};
-    return sequence <= mock.freed_count ? WALRUS_E_RANGE : WALRUS_OK;
-}
-
-enum walrus_code __wrap_service_read_entries(struct service_topic *topic, struct walrus_position *position,
-                                             const struct walrus_read_limits *limits, struct walrus_entries *entries,
-                                             struct walrus_error *error)
-{
-    static struct walrus_entry entry;
-    const char *text = find_entry(position->sequence);
-    *entries = (struct walrus_entries){.items = &entry, .count = text != nullptr};
-    if (text != nullptr) {
-        entry = (struct walrus_entry){.data = text, .length = strcspn(text, "|"), .sequence = position->sequence++};
-    }
-    return WALRUS_OK;
-}
-
-void __wrap_walrus_entries_free(struct walrus_entries *entries)
-{
 }
 
 enum walrus_code __wrap_refusals_foresee(struct service_topic *topic, uint64_t bytes, unsigned flags,
@@ -227,7 +212,7 @@ void __wrap_line_note_store(struct line_note *note, const struct line_facts *fac
     INVARIANT(known <= line.length && (known == 0 || note->line_sum == *(const uint8_t *)line.data));
     note->length = line.length;
     note->line_sum = *(const uint8_t *)line.data;
-    note_is_in_doubt = facts->may_be_appended;
+    noted_stamp = facts->stamp;
     (void)snprintf(mock.noted, sizeof mock.noted, "%.*s", (int)line.length, (const char *)line.data);
 }
 

@@ -9,9 +9,11 @@
 #include <stddef.h>
 
 #include "fs/line/line.h"
+#include "fs/views/line_stamp.h"
 
 /* A process's threads have the ids from its own up to the next multiple of this. */
 #define MOCK_THREADS 100
+#define MOCK_PRODUCERS 4
 
 struct mock_topic {
     /* Set these before mock_open(). */
@@ -25,8 +27,7 @@ struct mock_topic {
     bool fails_early;   /* each write, before it is cut */
     bool holds_outcome; /* a write on a cluster returns LINE_IN_FLIGHT; call mock_complete() or mock_revive() */
     bool hides_processes;
-    bool is_behind;     /* the node cannot confirm the settings, but its appends reach the leader */
-    size_t freed_count; /* of the first entries */
+    bool is_behind; /* the node cannot confirm the settings, but its appends reach the leader */
     pid_t exiting;
     bool is_killed;  /* that thread */
     unsigned exited; /* a bit for each process id, divided by MOCK_THREADS */
@@ -35,6 +36,7 @@ struct mock_topic {
     char stored[256]; /* each entry with a '|' after it; a long one is cut */
     bool was_durable; /* the last line without a delimiter */
     char noted[33];   /* the start of the line that a new mount would append if the daemon were killed now */
+    struct line_stamp producers[MOCK_PRODUCERS]; /* the last stamp of each */
     size_t longest_entry;
     unsigned note_count; /* in .walrus/errors */
     char last_note[400];

@@ -327,21 +327,23 @@ static void a_crash_in_the_last_close_stores_its_line_once(void **state)
         put(ann, "same");
         mock_append_elsewhere("same");
         mock_killed_last_close(kill);
-        mock_append_elsewhere("sam");
-        close_with(kill == MOCK_KILL_BEFORE_APPEND ? "same|sam|same|" : "same|same|sam|");
+        mock_append_elsewhere("same");
+        close_with("same|same|same|");
         assert_int_equal(mock.note_count, 0);
     }
 }
 
-static void a_last_line_that_cannot_be_looked_for_is_reported(void **state)
+static void closed_lines_share_a_producer(void **state)
 {
     (void)state;
-    open_with((struct mock_topic){0});
-    put(ann, "job");
-    mock_killed_last_close(MOCK_KILL_AFTER_APPEND);
-    mock.freed_count = 1;
-    close_with("job|");
-    assert_non_null(strstr(mock.last_note, "the line may have been among them"));
+    mock = (struct mock_topic){};
+    for (unsigned i = 0; i < 3; i++) {
+        mock_open();
+        put(ann, "same");
+        mock_last_close();
+    }
+    assert_string_equal(mock.stored, "same|same|same|");
+    assert_int_equal(mock.producers[1].producer, 0);
 }
 
 static void the_line_of_a_killed_writer_is_dropped(void **state)
@@ -500,7 +502,7 @@ int main(void)
         cmocka_unit_test(a_last_line_that_was_synced_is_durable),
         cmocka_unit_test(a_line_whose_close_has_failed_is_stored_only_if_it_goes_on),
         cmocka_unit_test(a_crash_in_the_last_close_stores_its_line_once),
-        cmocka_unit_test(a_last_line_that_cannot_be_looked_for_is_reported),
+        cmocka_unit_test(closed_lines_share_a_producer),
         cmocka_unit_test(the_line_of_a_killed_writer_is_dropped),
         cmocka_unit_test(a_unique_topic_drops_an_unfinished_line_after_whole_ones),
         cmocka_unit_test(an_exit_that_is_no_event_leaves_the_line_to_the_next_writer),

@@ -7,6 +7,7 @@
  * and leaves its unfinished line to whoever writes next.
  *
  * Each new state also meets the last close at once, with up to two kills of the daemon around the append of its line.
+ * After each kill, another writer appends an equal line, and both must be stored.
  * After each sequence, the note in the data directory must have the line that a close has promised, and no other.
  * order.py has the model of several open files, and of the other ways to append.
  *
@@ -337,12 +338,15 @@ static bool run_event(struct event event)
 
 static void check_entries(void)
 {
-    size_t found = 0;
+    size_t found = model.wanted_count;
     for (size_t i = 0; i < model.wanted_count; i++) {
-        size_t count = count_in(mock.stored, model.wanted[i]);
-        check(count <= 1, "a line is stored twice");
-        check(count == 1, "a line is lost although its writes have succeeded");
-        found += count;
+        const size_t count = count_in(mock.stored, model.wanted[i]);
+        size_t wanted_count = 0;
+        for (size_t j = 0; j < model.wanted_count; j++) {
+            wanted_count += strcmp(model.wanted[i], model.wanted[j]) == 0;
+        }
+        check(count <= wanted_count, "a line is stored twice");
+        check(count == wanted_count, "a line is lost although its writes have succeeded");
     }
     for (const char *at = mock.stored; (at = strchr(at, '|')) != NULL; at++) {
         check(found-- > 0, "an entry is no whole line");
@@ -389,8 +393,8 @@ static uint64_t role_of(uint64_t id, bool is_thread)
 static void mix_field(const char *name, uint64_t value)
 {
     bool is_thread = strstr(name, "_thread") != NULL;
-    if (strcmp(name, "sample") == 0) {
-        return; /* it matters only for binary data */
+    if (strcmp(name, "sample") == 0 || strcmp(name, "line_epoch") == 0) {
+        return; /* the first matters only for binary data, and the second counts on from the last sequence */
     }
     if (is_thread || strcmp(name, "line_process") == 0) {
         value = role_of(value, is_thread);
@@ -415,6 +419,16 @@ static void take_fingerprint(void)
         mix(program->is_orphan);
         mix(strlen(program->failed));
         mix(program->failed[0] != '\0' && program->failed_ends_line);
+    }
+}
+
+static void append_equal_lines(void)
+{
+    for (size_t i = 0; i < 2; i++) {
+        if (holds_line(&model.programs[i])) {
+            memcpy(model.wanted[model.wanted_count++], model.programs[i].line, TEXT_BYTES);
+            mock_append_elsewhere(model.programs[i].line);
+        }
     }
 }
 
@@ -446,9 +460,7 @@ static bool run_sequence(const struct setup *setup, const struct event *events, 
     mock.fails = mock.fails_early = false;
     for (size_t i = 0; i < 2 && model.kills[i] != MOCK_NO_KILL; i++) {
         mock_killed_last_close(model.kills[i]);
-        char *other = model.wanted[model.wanted_count++];
-        (void)snprintf(other, TEXT_BYTES, "%zu", i);
-        mock_append_elsewhere(other);
+        append_equal_lines();
     }
     mock_last_close();
     for (size_t i = 0; i < 2; i++) {

@@ -65,6 +65,7 @@ if have_cluster
       'Remote.test_a_held_job_is_given_back',
       'Remote.test_a_late_append_of_the_dead_daemon_is_not_applied',
       'Remote.test_equal_last_lines_are_not_taken_for_each_other',
+      'Remote.test_an_equal_line_of_another_writer_is_not_taken_for_a_last_line',
       'Remote.test_callers_wait_for_a_node_and_signals_end_their_wait',
       'Remote.test_a_timeout_takes_no_working_directory_away_while_the_new_daemon_waits',
       'Remote.test_a_new_credential_is_used_and_a_revoked_one_ends_the_mount',

@@ -183,6 +183,21 @@ class Remote(RemoteMount, revive.Revive):
         self.assertEqual([len(entry) for entry in (self.mnt / "t").read_text().split()], [len(line)] * 3)
         relay.release()
 
+    def test_an_equal_line_of_another_writer_is_not_taken_for_a_last_line(self):
+        relay = Relay(self.server.port)
+        self.addCleanup(relay.listener.close)
+        self.url = f"walrus://127.0.0.1:{relay.port}"
+        self.start()
+        pid, line = self.daemon(), "x" * 30000
+        relay.hold()
+        subprocess.run(["bash", "-c", 'printf %s "$0" >>t', line], cwd=self.mnt, check=True)
+        wait_until(lambda: relay.held > len(line), "the append is sent")
+        self.server.walrus("produce", "t", input=line + "\n")
+        os.kill(pid, signal.SIGKILL)
+        wait_until(lambda: not is_running(pid), "the daemon dies")
+        self.assertEqual([len(entry) for entry in (self.mnt / "t").read_text().split()], [len(line)] * 2)
+        relay.release()
+
     def test_losing_the_node_during_a_revival_is_no_crash(self):
         relay = Relay(self.server.port)
         self.addCleanup(relay.listener.close)
