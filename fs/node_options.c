@@ -11,6 +11,7 @@
 #include "fs/process/options.h"
 #include "service/base/say.h"
 #include "service/core/broker.h"
+#include "service/core/budgets.h"
 #include "service/core/compression.h"
 #include "service/core/retention_change.h"
 
@@ -40,6 +41,12 @@ static struct option_value value_of_number(struct optional_number number)
     return number.given ? (struct option_value){1, number.value} : (struct option_value){0};
 }
 
+static struct option_value value_of_retention(struct walrus_retention rule, uint64_t total_bytes)
+{
+    static_assert(WALRUS_TOTAL_BYTES_MAX == UINT64_MAX >> OPTION_TOTAL_SHIFT);
+    return (struct option_value){total_bytes << OPTION_TOTAL_SHIFT | rule.mode, rule.limit};
+}
+
 /* ---- the cluster ---- */
 
 static enum walrus_code read_settings(struct service *service, struct settings *settings, struct walrus_error *error)
@@ -58,20 +65,19 @@ static enum walrus_code read_settings(struct service *service, struct settings *
     if (code != WALRUS_OK) {
         return code;
     }
-    if (space.undo.default_retention) {
-        info.retention = (struct walrus_retention){.mode = WALRUS_RETAIN_DEFAULT};
-    }
+    const struct walrus_retention_limits retention = budgets_log_retention(&info, &space);
     if (!space.undo.configured) {
         space.undo.settings = (struct walrus_undo_settings){WALRUS_UNDO_TIME_MS_DEFAULT, WALRUS_UNDO_BYTES_DEFAULT};
     }
     if (space.compression == WALRUS_COMPRESSION_UNSET) {
         space.compression = WALRUS_COMPRESSION_OFF;
     }
-    *settings = (struct settings){.values = {[LOG_OPTION_RETENTION] = {info.retention.mode, info.retention.limit},
-                                             [LOG_OPTION_UNDO] = {1, space.undo.settings.time_ms},
-                                             [LOG_OPTION_UNDO_BYTES] = {1, space.undo.settings.bytes},
-                                             [LOG_OPTION_COMPRESS] = {space.compression}},
-                                  .has_undo = space.undo.configured};
+    *settings =
+        (struct settings){.values = {[LOG_OPTION_RETENTION] = value_of_retention(retention.rule, retention.total_bytes),
+                                     [LOG_OPTION_UNDO] = {1, space.undo.settings.time_ms},
+                                     [LOG_OPTION_UNDO_BYTES] = {1, space.undo.settings.bytes},
+                                     [LOG_OPTION_COMPRESS] = {space.compression}},
+                          .has_undo = space.undo.configured};
     return WALRUS_OK;
 }
 
@@ -79,10 +85,10 @@ static enum walrus_code set_retention(struct service *service, const struct sett
                                       struct walrus_error *error)
 {
     const struct option_value value = settings->values[LOG_OPTION_RETENTION];
-    const struct walrus_retention retention = {(enum walrus_retention_mode)value.mode, value.amount};
+    const struct walrus_retention retention = {(enum walrus_retention_mode)(uint8_t)value.mode, value.amount};
     struct retention_change freed = {0};
     retention_change_of_log(&freed, service, &retention);
-    enum walrus_code code = service_log_configure(service, NULL, &retention, error);
+    enum walrus_code code = budgets_set_log_retention(service, &retention, value.mode >> OPTION_TOTAL_SHIFT, error);
     if (code == WALRUS_OK || code == WALRUS_E_TIMED_OUT) { /* the change may have been made all the same */
         retention_change_report(&freed, NULL);
     }
@@ -269,8 +275,7 @@ static enum walrus_code apply(struct node_options *node, unsigned *changed, stru
 void node_options_set(struct node_options *node, const struct fs_options *options)
 {
     pthread_mutex_lock(&node->mutex);
-    node->wanted[LOG_OPTION_RETENTION] =
-        (struct option_value){options->log.retention.mode, options->log.retention.limit};
+    node->wanted[LOG_OPTION_RETENTION] = value_of_retention(options->log.retention, options->total_bytes);
     node->wanted[LOG_OPTION_UNDO] = value_of_number(options->undo_ms);
     node->wanted[LOG_OPTION_UNDO_BYTES] = value_of_number(options->undo_bytes);
     node->wanted[LOG_OPTION_COMPRESS] = (struct option_value){options->compression.setting};

@@ -22,6 +22,9 @@ struct option_value {
     uint64_t amount;
 };
 
+/* A retention's total is in the bits of `mode` from this one on. */
+constexpr unsigned OPTION_TOTAL_SHIFT = 8;
+
 /* In `replaces`: the node is a founder or had no record, and has not yet compared the option with the cluster. */
 #define OPTION_MODE_UNKNOWN UINT64_MAX
 

@@ -11,6 +11,7 @@
 #include "fs/process/command_line.h"
 #include "fs/process/own_paths.h"
 #include "service/base/say.h"
+#include "service/core/budgets.h"
 #include "service/core/retention_change.h"
 #include "service/core/service.h"
 
@@ -63,28 +64,6 @@ static void take_sync(struct service *log, struct walrus_options *options, const
     }
 }
 
-static void take_retention(struct service *log, struct walrus_options *options, const struct walrus_options *fresh,
-                           struct changes *changes)
-{
-    struct walrus_error error;
-    bool retains =
-        fresh->retention.mode != WALRUS_RETAIN_INHERIT &&
-        (options->retention.mode != fresh->retention.mode || options->retention.limit != fresh->retention.limit);
-    struct retention_change freed = {0};
-    if (retains) {
-        retention_change_of_log(&freed, log, &fresh->retention);
-    }
-    if (retains && service_log_configure(log, NULL, &fresh->retention, &error) == WALRUS_OK) {
-        options->retention = fresh->retention;
-        add(changes->taken, "retention");
-        retention_change_report(&freed, NULL);
-    } else if (retains) {
-        report("cannot change retention: %s", error.message);
-    } else {
-        options->retention = fresh->retention;
-    }
-}
-
 static bool stores_settings(struct service *service, const struct fs_options *options)
 {
     struct walrus_log_info log;
@@ -117,26 +96,53 @@ static bool reload_compression(struct service *service, const struct fs_options 
            apply_compression(service, &options->compression);
 }
 
-static bool drop_removed_retention(struct service *service, const struct fs_options *options)
+/* Whether the log has another retention than the options ask for. Without the option, it keeps only `all`. */
+static bool must_change_retention(const struct walrus_retention_limits *present, const struct fs_options *options)
+{
+    const struct walrus_retention *wanted = &options->log.retention;
+    if (wanted->mode == WALRUS_RETAIN_INHERIT) {
+        const bool frees = present->rule.mode != WALRUS_RETAIN_ALL || present->total_bytes != 0;
+        return frees && present->rule.mode != WALRUS_RETAIN_DEFAULT;
+    }
+    return present->rule.mode != wanted->mode || present->rule.limit != wanted->limit ||
+           present->total_bytes != options->total_bytes;
+}
+
+static bool reload_retention(struct service *service, const struct fs_options *options)
 {
     struct walrus_log_info log;
-    struct walrus_undo_info undo;
+    struct service_space space;
     struct walrus_error error;
-    char rule[WALRUS_POLICY_TEXT_MAX];
-    if (options->log.retention.mode != WALRUS_RETAIN_INHERIT || !stores_settings(service, options) ||
-        service_log_info(service, &log, nullptr) != WALRUS_OK || service_undo_info(service, &undo, nullptr) != WALRUS_OK) {
+    struct retention_change freed = {0};
+    char rule[WALRUS_LIMITS_TEXT_MAX];
+    const bool is_removed = options->log.retention.mode == WALRUS_RETAIN_INHERIT;
+    if (options->is_remote || (is_removed && !stores_settings(service, options)) ||
+        service_log_info(service, &log, nullptr) != WALRUS_OK ||
+        service_space_info(service, &space, nullptr) != WALRUS_OK) {
         return false;
     }
-    if (undo.default_retention || log.retention.mode == WALRUS_RETAIN_ALL) {
+    const struct walrus_retention_limits present = budgets_log_retention(&log, &space);
+    const struct walrus_retention wanted =
+        is_removed ? (struct walrus_retention){.mode = WALRUS_RETAIN_DEFAULT} : options->log.retention;
+    if (!must_change_retention(&present, options)) {
         return false;
     }
-    const struct walrus_retention usual = {.mode = WALRUS_RETAIN_DEFAULT};
-    if (service_log_configure(service, nullptr, &usual, &error) != WALRUS_OK) {
-        report("cannot remove the retention %s: %s", walrus_retention_text(&log.retention, rule), error.message);
+    (void)walrus_retention_limits_text(&present, rule);
+    if (!is_removed) {
+        retention_change_of_log(&freed, service, &wanted);
+    }
+    if (budgets_set_log_retention(service, &wanted, options->total_bytes, &error) != WALRUS_OK) {
+        if (is_removed) {
+            report("cannot remove the retention %s: %s", rule, error.message);
+        } else {
+            report("cannot change retention: %s", error.message);
+        }
         return false;
     }
-    report_note("the options have no retention, so the log's former rule %s no longer applies",
-                walrus_retention_text(&log.retention, rule));
+    if (is_removed) {
+        report_note("the options have no retention, so the log's former rule %s no longer applies", rule);
+    }
+    retention_change_report(&freed, nullptr);
     return true;
 }
 
@@ -167,7 +173,7 @@ static bool reload_undo(struct service *service, const struct fs_options *option
 
 void reload_start(struct service *service, const struct fs_options *options)
 {
-    (void)drop_removed_retention(service, options);
+    (void)reload_retention(service, options);
     (void)reload_undo(service, options);
 }
 
@@ -195,16 +201,16 @@ static void take_stored(struct service *log, struct node_options *node, struct f
     options->undo_ms = fresh->undo_ms;
     options->undo_bytes = fresh->undo_bytes;
     options->compression.setting = fresh->compression.setting;
-    if (node != NULL) {
+    if (!options->is_remote) {
         options->log.retention = fresh->log.retention;
+        options->total_bytes = fresh->total_bytes;
+    }
+    if (node != NULL) {
         node_options_set(node, fresh);
         take_for_cluster(node, changes);
         return;
     }
-    if (!options->is_remote) {
-        take_retention(log, &options->log, &fresh->log, changes);
-    }
-    if (drop_removed_retention(log, options)) {
+    if (reload_retention(log, options)) {
         add(changes->taken, "retention");
     }
     if (reload_undo(log, fresh)) {

@@ -45,7 +45,8 @@ A _SIZE_ is like 64K or 1.5GiB, and a _TIME_ like 500ms or 7d. Put a value that 
 	read.
 
 *-o retention*=_RULE_
-	What topics without a setting of their own keep: default, consumed, all, bytes:_SIZE_ or age:_TIME_. By default,
+	What topics without a setting of their own keep: default, consumed, all, bytes:_SIZE_ or age:_TIME_. total:_SIZE_
+	limits the disk space of all topics together, alone or as in age:30d,total:100G. By default,
 	finished jobs stay until the disk needs the room. With consumed, they go at once. Without this option, the
 	log returns to default, unless it has all.
 

@@ -2,6 +2,7 @@
 #ifndef WALRUS_API_API_CHECK_H
 #define WALRUS_API_API_CHECK_H
 
+#include <walrus/walrus_budget.h>
 #include <walrus/walrus_daemon.h>
 #include <walrus/walrus_once.h>
 
@@ -67,6 +68,17 @@ static inline enum walrus_code api_check_retention(const struct walrus_retention
     if (retention->mode > WALRUS_RETAIN_DEFAULT || (retention->mode == WALRUS_RETAIN_INHERIT && !may_inherit) ||
         (limited && retention->limit == 0))
         return error_set(error, WALRUS_E_INVALID, 0, "invalid retention (unknown mode, or a limit of 0)");
+    return WALRUS_OK;
+}
+
+static inline enum walrus_code api_check_total(const struct walrus_retention *retention, uint64_t total_bytes,
+                                               struct walrus_error *error)
+{
+    const enum walrus_retention_mode mode = retention->mode;
+    const bool fits = mode == WALRUS_RETAIN_ALL || mode == WALRUS_RETAIN_BYTES || mode == WALRUS_RETAIN_AGE;
+    if (total_bytes != 0 && (!fits || total_bytes > WALRUS_TOTAL_BYTES_MAX))
+        return error_set(error, WALRUS_E_INVALID, 0,
+                         "invalid retention (a total must be below 64P, and combines only with age and bytes)");
     return WALRUS_OK;
 }
 

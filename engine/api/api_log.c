@@ -262,12 +262,21 @@ void walrus_log_release_memory(struct walrus_log *log)
 enum walrus_code walrus_log_configure(struct walrus_log *log, const struct walrus_sync_policy *sync,
                                       const struct walrus_retention *retention, struct walrus_error *error)
 {
+    return walrus_log_configure_with_total(log, sync, retention, 0, error);
+}
+
+enum walrus_code walrus_log_configure_with_total(struct walrus_log *log, const struct walrus_sync_policy *sync,
+                                                 const struct walrus_retention *retention, uint64_t total_bytes,
+                                                 struct walrus_error *error)
+{
     enum walrus_code code = sync ? api_check_sync(sync, false, error) : WALRUS_OK;
     if (code == WALRUS_OK && retention)
         code = api_check_retention(retention, false, error);
     if (code == WALRUS_OK && retention)
+        code = api_check_total(retention, total_bytes, error);
+    if (code == WALRUS_OK && retention)
         code = log_check_writable(log, error);
-    return code == WALRUS_OK ? log_configure(log, sync, retention, error) : code;
+    return code == WALRUS_OK ? log_configure(log, sync, retention, total_bytes, error) : code;
 }
 
 void walrus_open_paused(bool is_paused)

@@ -249,6 +249,8 @@ enum walrus_code walrus_directory_configure(struct walrus_log *log, const char *
         code = check_settings(&policies, which, error);
     if (code == WALRUS_OK)
         code = check_extras(&policies, &extras, which, error);
+    if (code == WALRUS_OK && (which & WALRUS_SET_RETENTION))
+        code = api_check_total(&settings->retention, settings->total_bytes, error);
     if (code == WALRUS_OK)
         code = log_check_writable(log, error);
     return code == WALRUS_OK ? directory_configure(log, name, settings, which, error) : code;
@@ -502,6 +504,7 @@ enum walrus_code walrus_topic_info(struct walrus_topic *topic, struct walrus_top
     info->unique.repeats = atomic_load(&topic->unique.repeat_count);
     info->retention_bytes = retention_second_limit_locked(topic);
     info->has_size_limit = info->retention_bytes != 0;
+    info->has_total = retention_has_total_locked(topic);
     info->has_annotation = topic->annotation != NULL;
     info->settings.attributes = topic->attributes;
     info->settings.retention = retention_in_force_locked(topic);

@@ -1,5 +1,6 @@
 /* api_options.c - options from defaults, environment and text. */
 #include <walrus/walrus.h>
+#include <walrus/walrus_budget.h>
 #include <walrus/walrus_daemon.h>
 
 #include <ctype.h>
@@ -160,44 +161,113 @@ static bool read_limit_by_unit(struct value_text value, struct walrus_retention 
     return false;
 }
 
-/* A comma between digits is more likely meant as part of a number. */
-static bool has_two_limits(const char *text)
+static enum walrus_code parse_limit(struct value_text value, const char *text, struct walrus_retention_limits *parsed,
+                                    struct walrus_error *error)
 {
-    const char *comma = strchr(text, ',');
-    if (comma == NULL || comma == text || comma[1] == '\0')
-        return false;
-    return !isdigit((unsigned char)comma[-1]) || !isdigit((unsigned char)comma[1]);
+    struct walrus_retention *rule = &parsed->rule;
+    uint64_t *amount = &rule->limit;
+    enum value_verdict verdict = VALUE_OK;
+    *parsed = (struct walrus_retention_limits){.rule.mode = WALRUS_RETAIN_CONSUMED};
+    if (value_text_is(value, "all")) {
+        rule->mode = WALRUS_RETAIN_ALL;
+        amount = NULL;
+    } else if (value_text_is(value, "default")) {
+        rule->mode = WALRUS_RETAIN_DEFAULT;
+        amount = NULL;
+    } else if (value_text_is(value, "consumed")) {
+        amount = NULL;
+    } else if (value_text_skip(&value, "total")) {
+        rule->mode = WALRUS_RETAIN_ALL;
+        amount = &parsed->total_bytes;
+        verdict = value_size(value, amount);
+    } else if (value_text_skip(&value, "bytes")) {
+        rule->mode = WALRUS_RETAIN_BYTES;
+        verdict = value_size(value, amount);
+    } else if (value_text_skip(&value, "age")) {
+        rule->mode = WALRUS_RETAIN_AGE;
+        verdict = value_age_ms(value, amount);
+    } else if (!read_limit_by_unit(value, rule)) {
+        return invalid("retention", text, "expected default, consumed, all, bytes:SIZE, age:TIME or total:SIZE", error);
+    }
+    if (verdict != VALUE_OK)
+        return invalid("retention", text, (rule->mode == WALRUS_RETAIN_AGE ? age_advice : size_advice)(verdict), error);
+    if (amount && *amount == 0)
+        return invalid("retention", text, "the limit must be more than 0; 'all' keeps everything", error);
+    if (parsed->total_bytes > WALRUS_TOTAL_BYTES_MAX)
+        return invalid("retention", text, "a total must be less than 64P", error);
+    return WALRUS_OK;
+}
+
+/* The length of the first limit in a list. A comma between digits is more likely meant as part of a number. */
+static size_t first_limit_length(struct value_text list)
+{
+    for (size_t i = 1; i + 1 < list.length; i++) {
+        if (list.bytes[i] == ',' && !(isdigit((unsigned char)list.bytes[i - 1]) && isdigit((unsigned char)list.bytes[i + 1])))
+            return i;
+    }
+    return list.length;
+}
+
+enum walrus_code walrus_retention_parse_limits(const char *text, struct walrus_retention_limits *limits,
+                                               struct walrus_error *error)
+{
+    struct value_text rest = value_text_of(text);
+    struct walrus_retention_limits one;
+    uint64_t age_ms = 0, size_bytes = 0, total_bytes = 0;
+    if (first_limit_length(rest) == rest.length) {
+        const enum walrus_code code = parse_limit(rest, text, &one, error);
+        if (code == WALRUS_OK)
+            *limits = one;
+        return code;
+    }
+    while (rest.length > 0) {
+        char item[128];
+        const size_t length = first_limit_length(rest);
+        snprintf(item, sizeof(item), "%.*s", length < sizeof(item) ? (int)length : 0, rest.bytes);
+        if (parse_limit(value_text_of(item), item, &one, error) != WALRUS_OK)
+            return WALRUS_E_INVALID;
+        uint64_t *place = one.total_bytes != 0                   ? &total_bytes
+                          : one.rule.mode == WALRUS_RETAIN_AGE   ? &age_ms
+                          : one.rule.mode == WALRUS_RETAIN_BYTES ? &size_bytes
+                                                                 : NULL;
+        if (!place || *place != 0)
+            return invalid("retention", text, "a list can have age:TIME, bytes:SIZE and total:SIZE, each once", error);
+        *place = max_u64(one.total_bytes, one.rule.limit);
+        const size_t used = min_u64(length + 1, rest.length);
+        rest = (struct value_text){rest.bytes + used, rest.length - used};
+    }
+    if (age_ms != 0)
+        *limits = (struct walrus_retention_limits){{WALRUS_RETAIN_AGE, age_ms}, size_bytes, total_bytes};
+    else
+        *limits = (struct walrus_retention_limits){{WALRUS_RETAIN_BYTES, size_bytes}, 0, total_bytes};
+    return WALRUS_OK;
 }
 
 enum walrus_code walrus_retention_parse(const char *text, struct walrus_retention *retention,
                                         struct walrus_error *error)
 {
-    struct value_text value = value_text_of(text);
-    struct walrus_retention parsed = {.mode = WALRUS_RETAIN_CONSUMED};
-    enum value_verdict verdict = VALUE_OK;
-    if (has_two_limits(text))
+    struct walrus_retention_limits limits;
+    if (walrus_retention_parse_limits(text, &limits, error) != WALRUS_OK)
+        return WALRUS_E_INVALID;
+    if (limits.size_bytes != 0)
         return invalid("retention", text, "a log's retention has one limit; only a topic can have both age and bytes",
                        error);
-    if (value_text_is(value, "all")) {
-        parsed.mode = WALRUS_RETAIN_ALL;
-    } else if (value_text_is(value, "default")) {
-        parsed.mode = WALRUS_RETAIN_DEFAULT;
-    } else if (value_text_skip(&value, "bytes")) {
-        parsed.mode = WALRUS_RETAIN_BYTES;
-        verdict = value_size(value, &parsed.limit);
-    } else if (value_text_skip(&value, "age")) {
-        parsed.mode = WALRUS_RETAIN_AGE;
-        verdict = value_age_ms(value, &parsed.limit);
-    } else if (!value_text_is(value, "consumed") && !read_limit_by_unit(value, &parsed)) {
-        return invalid("retention", text, "expected default, consumed, all, bytes:SIZE or age:TIME", error);
-    }
-    if (verdict != VALUE_OK)
-        return invalid("retention", text, (parsed.mode == WALRUS_RETAIN_AGE ? age_advice : size_advice)(verdict),
-                       error);
-    if (parsed.limit == 0 && (parsed.mode == WALRUS_RETAIN_BYTES || parsed.mode == WALRUS_RETAIN_AGE))
-        return invalid("retention", text, "the limit must be more than 0; 'all' keeps everything", error);
-    *retention = parsed;
+    if (limits.total_bytes != 0)
+        return invalid("retention", text, "only a directory or the daemon's option retention can have a total", error);
+    *retention = limits.rule;
     return WALRUS_OK;
+}
+
+const char *walrus_retention_limits_text(const struct walrus_retention_limits *limits, char *text)
+{
+    const bool has_only_total = limits->total_bytes != 0 && limits->rule.mode == WALRUS_RETAIN_ALL;
+    size_t length = has_only_total ? 0 : strlen(walrus_retention_text(&limits->rule, text));
+    if (limits->size_bytes != 0)
+        length += (size_t)snprintf(text + length, WALRUS_LIMITS_TEXT_MAX - length, ",bytes:%" PRIu64, limits->size_bytes);
+    if (limits->total_bytes != 0)
+        snprintf(text + length, WALRUS_LIMITS_TEXT_MAX - length, "%stotal:%" PRIu64, length > 0 ? "," : "",
+                 limits->total_bytes);
+    return text;
 }
 
 const char *walrus_sync_policy_text(const struct walrus_sync_policy *policy, char *text)

@@ -7,6 +7,7 @@
 #include <walrus/walrus_shard.h>
 
 #include "api/api_check.h"
+#include "api/api_room.h"
 #include "base/bytes.h"
 #include "base/stamp.h"
 #include "format/metadata.h"
@@ -17,6 +18,8 @@
 #include "store/consume/outage.h"
 #include "store/retain/group_use.h"
 #include "store/retain/retention.h"
+#include "store/retain/budget.h"
+#include "store/retain/budget_cut.h"
 #include "store/retain/room.h"
 #include "store/retain/undo.h"
 #include "store/topic/topic_table.h"
@@ -36,10 +39,21 @@ struct expiry_walk {
     bool ended;
 };
 
+static uint64_t first_kept_by_budget(struct walrus_topic *topic)
+{
+    pthread_mutex_lock(&topic->lock);
+    budget_cut_examine_locked(topic);
+    const size_t keep = budget_cut_take_locked(topic);
+    const uint64_t sequence = keep > 0 ? topic->blocks.items[keep]->first_sequence : 0;
+    pthread_mutex_unlock(&topic->lock);
+    return sequence;
+}
+
 static enum walrus_code visit_topic(struct walrus_topic *topic, void *context, struct walrus_error *error)
 {
     (void)error;
     struct expiry_walk *walk = context;
+    const uint64_t by_budget = topic->log->is_replica ? first_kept_by_budget(topic) : 0;
     if (walk->ended)
         return WALRUS_OK;
     struct walrus_expiry expiry = {.kind = WALRUS_EXPIRY_TRIM, .topic = topic->name, .topic_id = topic->id};
@@ -48,7 +62,7 @@ static enum walrus_code visit_topic(struct walrus_topic *topic, void *context, s
         expiry.kind = WALRUS_EXPIRY_PURGE;
         due = undo_is_due(topic, walk->plan.unlinked_ns, walk->plan.takes_too_large);
     } else {
-        expiry.sequence = retention_first_kept(topic, walk->now_ns, walk->plan.consumed_ns);
+        expiry.sequence = max_u64(retention_first_kept(topic, walk->now_ns, walk->plan.consumed_ns), by_budget);
         due = expiry.sequence > atomic_load(&topic->first.sequence);
     }
     walk->ended = due && walk->visit(&expiry, walk->context) != 0;
@@ -87,7 +101,14 @@ enum walrus_code walrus_expiry_list(struct walrus_log *log, uint64_t now_ns,
         max_u64(missing_bytes(log, UNDO_HEADROOM_BYTES), atomic_load(&log->undo.missing_for_appends_bytes));
     struct expiry_walk walk = {now_ns, undo_plan(log, missing - min_u64(missing, leaving)), visit, context};
     walk.plan.unlinked_ns = max_u64(walk.plan.unlinked_ns, undo_horizon_by_time(log, now_ns));
-    return topic_table_each(&log->names, visit_topic, &walk, error);
+    /* Undo gives way first. Trimmed blocks come free only with the next point, so the budgets go in small steps. */
+    const bool needs_room = atomic_load(&log->budgets.cluster_lacks_room) && log_undo_bytes(log) + leaving == 0;
+    pthread_mutex_lock(&log->budgets.listing_lock);
+    if (log->is_replica)
+        (void)budget_plan(log, &(struct budget_errand){now_ns, needs_room ? log->options.block_bytes_max : 0});
+    code = topic_table_each(&log->names, visit_topic, &walk, error);
+    pthread_mutex_unlock(&log->budgets.listing_lock);
+    return code;
 }
 
 void walrus_replica_set_room(struct walrus_log *log, uint64_t room_bytes, uint64_t least_room_bytes)
@@ -244,7 +265,7 @@ enum walrus_code walrus_append_check(struct walrus_topic *topic, uint64_t bytes,
     if ((flags & WALRUS_NONBLOCK) != 0)
         return error_set(error, WALRUS_E_WOULD_BLOCK, 0, "append to '%s' would wait", topic->name);
     enum walrus_code code = check_room(topic, wanted.bytes, error);
-    while (code == WALRUS_E_NO_SPACE && room_make(log, &wanted, &code, error))
+    while (code == WALRUS_E_NO_SPACE && api_retry_append(log, &wanted, &code, error))
         code = check_room(topic, wanted.bytes, error);
     return error_prefix(error, code, "append to '%s'", topic->name);
 }

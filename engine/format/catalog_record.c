@@ -50,6 +50,7 @@ enum {
     FIELD_OWNER = 31,
     FIELD_RETENTION_DIRECTORY = 32,
     FIELD_GROUP_KIND = 33,
+    FIELD_TOTAL_BYTES = 39,
     FIELD_RETENTION_BYTES = 40,
     FIELD_ANNOTATION = 41,
     FIELD_NAMESPACE_ID = 42,
@@ -157,6 +158,8 @@ size_t catalog_record_encode(const struct catalog_record *record, uint64_t log_i
         p = put(p, FIELD_RETENTION_MODE, &record->retention_mode, 1);
         p = put_u64(p, FIELD_RETENTION_LIMIT, record->retention_limit);
     }
+    if (record->total_bytes != 0)
+        p = put_u64(p, FIELD_TOTAL_BYTES, record->total_bytes);
     if (record->type == CATALOG_GROUP_CREATED || record->type == CATALOG_GROUP_CHANGED) {
         if (record->name[0])
             p = put(p, FIELD_NAME, record->name, strlen(record->name));
@@ -289,6 +292,7 @@ static const struct tagged_member members[] = {
     [FIELD_OWNER] = {NUMBER(owner)},
     [FIELD_RETENTION_DIRECTORY] = {NUMBER(retention_directory)},
     [FIELD_GROUP_KIND] = {NUMBER(group_kind)},
+    [FIELD_TOTAL_BYTES] = {NUMBER(total_bytes)},
     [FIELD_RETENTION_BYTES] = {NUMBER(retention_bytes)},
     [FIELD_ANNOTATION] = {TEXT(annotation)},
     [FIELD_NAMESPACE_ID] = {NUMBER(namespace_id)},

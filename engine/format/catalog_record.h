@@ -78,6 +78,7 @@ struct catalog_record {
     uint32_t sync_interval_ms;
     uint64_t retention_limit;
     uint64_t retention_bytes; /* topics: a size limit beside an age limit; 0: none */
+    uint64_t total_bytes;     /* the budget of a namespace or the log, or that which an unlinked topic inherited; 0: none */
     uint8_t consistency_mode; /* groups: 0: the log's, else 1 + enum walrus_consistency_mode */
     uint32_t consistency_interval;
     uint32_t job_timeout_ms; /* groups; 0: none */

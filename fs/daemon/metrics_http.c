@@ -99,7 +99,11 @@ static bool is_healthy(struct server *server, struct buffer *problem)
         return false;
     }
     wait_optional_begin(&optional);
+    struct service_space space = {};
     enum walrus_code code = service_log_info_with(server->service, &info, READ_NO_WAIT, &error);
+    if (code == WALRUS_OK) {
+        (void)service_space_info_with(server->service, &space, READ_NO_WAIT, nullptr);
+    }
     wait_optional_end(&optional);
     /* A remote mount knows more about an outage than the failed call does. */
     if (code != WALRUS_OK && (!server->options->is_remote || remote_is_healthy(server, problem))) {
@@ -110,6 +114,11 @@ static bool is_healthy(struct server *server, struct buffer *problem)
     }
     if (info.sync_failures > 0) {
         buffer_printf(problem, "a sync has failed; check the disk, then restart the daemon");
+        return false;
+    }
+    if (space.lacks_room) {
+        buffer_printf(problem,
+                      "the disk is full, so appends are refused; free space, or set a retention such as total:SIZE");
         return false;
     }
     for (const struct extension *extension = extension_next(server->options, NULL); extension != NULL;

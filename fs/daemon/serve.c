@@ -290,7 +290,11 @@ static enum walrus_code open_service(struct daemon *daemon, struct walrus_error 
     if (daemon->is_local) {
         const bool before = walrus_compress_new_logs(server->options->compression.setting != WALRUS_COMPRESSION_OFF);
         walrus_open_paused(true); /* a stored setting that the options have dropped must free nothing more */
-        code = service_open_local(&server->options->log, &server->service, error);
+        struct walrus_options of_open = server->options->log;
+        if (server->options->total_bytes != 0) { /* an open would store the rule without it; reload_start() has both */
+            of_open.retention = (struct walrus_retention){.mode = WALRUS_RETAIN_INHERIT};
+        }
+        code = service_open_local(&of_open, &server->service, error);
         walrus_open_paused(false);
         (void)walrus_compress_new_logs(before);
         if (code == WALRUS_OK) {

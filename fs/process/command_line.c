@@ -53,6 +53,7 @@ void options_print_help(void)
           "                            (default every:200ms; -o sync alone means each)\n"
           "    -o consistency=MODE     when cursors reach the disk: strict (default) or at-least-once:N\n"
           "    -o retention=RULE       what topics keep: default, consumed, all, bytes:SIZE or age:TIME.\n"
+          "                            total:SIZE limits the disk space of all topics, also beside age or bytes;\n"
           "                            default keeps consumed entries until the disk needs the room;\n"
           "                            consumed frees an entry once every group has consumed it\n"
           "    -o undo=TIME            keep deleted topics this long (default 24h). 0 keeps none,\n"
@@ -171,6 +172,19 @@ static const char *closing_quote(const char *text)
 }
 
 /* Moves *list past one element and its comma. False if the element is too long. */
+/* No option begins like this, so the comma before it needs no backslash. */
+static bool is_limit(const char *text)
+{
+    const size_t length = strcspn(text, ":=,");
+    const char *const limits[] = {"age", "bytes", "total"};
+    for (size_t i = 0; text[length] == ':' && i < sizeof limits / sizeof *limits; i++) {
+        if (strlen(limits[i]) == length && strncasecmp(text, limits[i], length) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static bool take_element(const char **list, struct element *element)
 {
     size_t length = strcspn(*list, "=,");
@@ -187,7 +201,8 @@ static bool take_element(const char **list, struct element *element)
     at += *at == '=';
     const char *closing = element->value != NULL ? closing_quote(at) : NULL;
     at += closing != NULL;
-    while (closing != NULL ? at < closing : *at != ',' && *at != '\0') {
+    const bool is_retention = element->value != NULL && strcmp(element->name, "retention") == 0;
+    while (closing != NULL ? at < closing : *at != '\0' && (*at != ',' || (is_retention && is_limit(at + 1)))) {
         if (length + 1 == sizeof element->name) {
             return false;
         }

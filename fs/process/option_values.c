@@ -7,6 +7,8 @@
 
 #include <utlist.h>
 
+#include <walrus/walrus_budget.h>
+
 #include "service/base/say.h"
 #include "service/parse/words.h"
 
@@ -137,7 +139,19 @@ static bool parse_consistency(const char *text, void *field, struct walrus_error
 
 static bool parse_retention(const char *text, void *field, struct walrus_error *error)
 {
-    return walrus_retention_parse(text, field, error) == WALRUS_OK;
+    struct fs_options *options = field;
+    struct walrus_retention_limits limits;
+    if (walrus_retention_parse_limits(text, &limits, error) != WALRUS_OK) {
+        return false;
+    }
+    if (limits.size_bytes != 0) {
+        snprintf(error->message, sizeof error->message,
+                 "a log's retention has age or bytes; only a topic can have both, from itself or its directory");
+        return false;
+    }
+    options->log.retention = limits.rule;
+    options->total_bytes = limits.total_bytes;
+    return true;
 }
 
 /* An empty text stores NULL. */
@@ -206,7 +220,7 @@ static const struct option_rule {
 } rules[] = {
     {"sync", parse_sync, AT(log.sync)},
     {"consistency", parse_consistency, AT(log.consistency)},
-    {"retention", parse_retention, AT(log.retention)},
+    {"retention", parse_retention, 0 /* it sets two members */},
     {"undo", parse_undo, AT(undo_ms)},
     {"undo_bytes", parse_undo_bytes, AT(undo_bytes)},
     {"compress", parse_compress, AT(compression)},

@@ -63,6 +63,7 @@ struct fs_options {
     bool remount; /* change a mount that is there, and nothing else */
     enum transport_choice transport;
     enum sandbox_choice sandbox;
+    uint64_t total_bytes; /* the part of the retention that `log` has no member for, or 0 */
     struct optional_number undo_ms; /* left out: what the log has stored, else the default */
     struct optional_number undo_bytes;
     struct compression_options compression;

@@ -166,10 +166,14 @@ function problemOfGroup({group, unread, paused, command}) {
   return problem('no worker yet', unread.count > 0 ? 'bad' : 'warn', ['Group ', name(group)], reason, command);
 }
 
+function problemOfBudget({condition, reason}) {
+  return problem(condition, condition === 'total reached' ? 'warn' : 'bad', [], sentence(reason), '');
+}
+
 function showAttention(status) {
   const log = status.log;
   const kinds = log ? [[log.topics.attention, problemOfTopic], [log.queues.attention, problemOfQueue],
-    [log.unused_groups, problemOfGroup]] : [];
+    [log.unused_groups, problemOfGroup], [log.budget_notes, problemOfBudget]] : [];
   const isWarning = (note) => note.firstChild.classList.contains('warn');
   const known = [...problemsOfDaemon(status), ...kinds.flatMap(([{rows}, describe]) => rows.map(describe))]
       .sort((a, b) => isWarning(a) - isWarning(b));
@@ -258,6 +262,15 @@ function showSources({count: all, rows}) {
   setText('#sources .more', all > rows.length ? `And ${(all - rows.length).toLocaleString()} more. Search to find them.` : '');
 }
 
+// The directories that have retention=total:SIZE.
+function showBudgets({count: all, rows}) {
+  const row = ({directory, condition, used_bytes: used, limit_bytes: limit}) => keyed('tr', directory,
+      cell(directory === '' ? 'The whole log' : name(directory)), cell(condition), number(bytes(used)), number(bytes(limit)));
+  $('#budgets').hidden = all === 0;
+  updateList($('#budgets tbody'), rows.map(row));
+  setText('#budgets .more', all > rows.length ? `And ${(all - rows.length).toLocaleString()} more. Search to find them.` : '');
+}
+
 // The daemon chooses the rows by importance. The best matches come first, and then all go by name, to keep their place.
 function showTable(selector, {count: all, found}, isComplete, makeRow, noun, choice) {
   const byName = (a, b) => b.match - a.match || a.topic.localeCompare(b.topic, 'en', {numeric: true}) ||
@@ -283,6 +296,7 @@ function show(status) {
   if (!log) return;
   showTotals(log);
   showSources(log.sources);
+  showBudgets(log.budgets);
   showTable('#queues', log.queues, log.complete, (queue) => queueRow(queue, log.taken_ms), 'queue', 'most urgent');
   showTable('#topics', log.topics, log.complete, (topic) => topicRow(topic, log.taken_ms), 'topic', 'most recently written');
   [series, shownSeries] = [shownSeries, new Map()];

@@ -8,6 +8,7 @@
 #include "service/base/clock.h"
 #include "service/base/escape.h"
 #include "service/base/own_topic.h"
+#include "service/core/budgets.h"
 #include "service/report/unused_groups.h"
 
 #define ROWS_MAX 100U
@@ -50,6 +51,7 @@ struct status_report {
     size_t queue_count;
     size_t queue_capacity;
     struct unused_groups unused;
+    struct budget_list budgets;
     const atomic_bool *is_stopping;
 };
 
@@ -192,6 +194,7 @@ struct status_report *status_report_read(struct service *log, const atomic_bool 
         report->has_left_out = true;
     }
     unused_groups_end(&report->unused, log);
+    budgets_read(log, READ_NO_WAIT, &report->budgets);
     qsort(report->topics, report->topic_count, sizeof *report->topics, compare_topics);
     if (report->queue_count > 0) {
         qsort(report->queues, report->queue_count, sizeof *report->queues, compare_queues);
@@ -205,6 +208,7 @@ void status_report_free(struct status_report *report)
 {
     if (report != NULL) {
         unused_groups_free(&report->unused);
+        budgets_free(&report->budgets);
         topic_names_free(&report->names);
         free(report->topics);
         for (size_t i = 0; i < report->queue_count; i++) {
@@ -534,10 +538,35 @@ static json_t *disk_json(const struct status_report *report)
                      json_u64(report->space.free_bytes), "size_bytes", json_u64(report->space.total_bytes));
 }
 
+/* `as_notes`: only those that need attention. Otherwise those with a wanted name. */
+static json_t *budgets_json(const struct status_report *report, const struct status_query *query, bool as_notes)
+{
+    const size_t notes_max = query->wants_all_notes ? NOTES_MAX : NOTES_FIRST;
+    struct list budgets = {json_array(), as_notes ? notes_max : ROWS_MAX};
+    char note[BUDGET_NOTE_BYTES];
+
+    for (size_t i = 0; i < report->budgets.count; i++) {
+        const struct walrus_budget *budget = &report->budgets.items[i];
+        const bool is_wanted =
+            as_notes ? budget_needs_attention(budget) : match_of(budget->directory, query) != MATCH_NONE;
+
+        if (is_wanted && has_room(&budgets)) {
+            json_array_append_new(budgets.rows,
+                                  json_pack("{s:o, s:o, s:o, s:s, s:o}", "directory", json_name(budget->directory),
+                                            "used_bytes", json_u64(budget->used_bytes), "limit_bytes",
+                                            json_u64(budget->limit_bytes), "condition", budget_condition(budget),
+                                            "reason", json_name(as_notes ? budget_note(budget, note) : "")));
+        }
+    }
+    return list_json(&budgets);
+}
+
 json_t *status_report_json(const struct status_report *report, const struct status_query *query)
 {
-    return json_pack("{s:o, s:o, s:b, s:o, s:o, s:o, s:o, s:o}", "taken_ms", json_u64(report->taken_ms), "age_ms",
-                     json_u64(monotonic_ms() - report->taken_ms), "complete", (int)!report->has_left_out, "disk",
-                     disk_json(report), "topics", topics_json(report, query), "queues", queues_json(report, query),
-                     "unused_groups", unused_groups_json(report, query), "sources", sources_json(report, query));
+    return json_pack("{s:o, s:o, s:b, s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "taken_ms", json_u64(report->taken_ms),
+                     "age_ms", json_u64(monotonic_ms() - report->taken_ms), "complete", (int)!report->has_left_out,
+                     "disk", disk_json(report), "topics", topics_json(report, query), "queues",
+                     queues_json(report, query), "unused_groups", unused_groups_json(report, query), "sources",
+                     sources_json(report, query), "budgets", budgets_json(report, query, false), "budget_notes",
+                     budgets_json(report, query, true));
 }

@@ -12,6 +12,7 @@
 #include "fs/views/log_report.h"
 #include "fs/transport/request.h"
 #include "service/base/buffer.h"
+#include "service/core/budgets.h"
 
 static int fill_version(struct request *request, const struct open_file *file, struct buffer *text)
 {
@@ -36,7 +37,7 @@ static const char *undo_time_text(uint64_t time_ms, char words[WALRUS_POLICY_TEX
 /* What the log has made of its options. */
 static int add_log_options(struct fs *fs, struct buffer *text)
 {
-    char words[WALRUS_POLICY_TEXT_MAX];
+    char words[WALRUS_LIMITS_TEXT_MAX];
     struct walrus_log_info info;
     struct service_space space = {0};
     struct walrus_error error;
@@ -45,12 +46,10 @@ static int add_log_options(struct fs *fs, struct buffer *text)
         return fs_errno(fs, &error);
     }
     const struct walrus_undo_info undo = space.undo;
-    if (undo.default_retention) {
-        info.retention.mode = WALRUS_RETAIN_DEFAULT;
-    }
+    const struct walrus_retention_limits retention = budgets_log_retention(&info, &space);
     buffer_printf(text, "sync=%s\n", walrus_sync_policy_text(&info.sync, words));
     buffer_printf(text, "consistency=%s\n", walrus_consistency_text(&info.consistency, words));
-    buffer_printf(text, "retention=%s\n", walrus_retention_text(&info.retention, words));
+    buffer_printf(text, "retention=%s\n", walrus_retention_limits_text(&retention, words));
     buffer_printf(text, "undo=%s\n", undo_time_text(undo.settings.time_ms, words));
     buffer_printf(text, "undo_bytes=%llu\n", (unsigned long long)undo.settings.bytes);
     buffer_printf(text, "compress=%s\n", space.compression == WALRUS_COMPRESSION_ON ? "on" : "off");

@@ -369,16 +369,17 @@ __attribute__((noinline)) static enum walrus_code rename_topic(struct walrus_log
 static enum walrus_code configure_log(struct walrus_log *log, const struct mutation *mutation)
 {
     const struct walrus_topic_settings *settings = &mutation->settings;
-    return walrus_log_configure(log, (mutation->flags & WALRUS_SET_SYNC) != 0 ? &settings->sync : NULL,
-                                (mutation->flags & WALRUS_SET_RETENTION) != 0 ? &settings->retention : NULL,
-                                mutation->result.error);
+    return walrus_log_configure_with_total(log, (mutation->flags & WALRUS_SET_SYNC) != 0 ? &settings->sync : NULL,
+                                           (mutation->flags & WALRUS_SET_RETENTION) != 0 ? &settings->retention : NULL,
+                                           mutation_get_total(mutation), mutation->result.error);
 }
 
 static enum walrus_code configure_directory(struct walrus_log *log, const struct mutation *mutation)
 {
     const struct walrus_directory_settings settings = {.sync = mutation->settings.sync,
                                                        .retention = mutation->settings.retention,
-                                                       .retention_bytes = mutation->sequence};
+                                                       .retention_bytes = mutation->sequence,
+                                                       .total_bytes = mutation_get_total(mutation)};
     return walrus_directory_configure(log, mutation->name, &settings, mutation->flags, mutation->result.error);
 }
 

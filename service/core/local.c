@@ -234,6 +234,12 @@ static int pass_deleted(const struct walrus_deleted_topic *details, void *contex
     return query->visit(details, query->context);
 }
 
+static int pass_budget(const struct walrus_budget *budget, void *context)
+{
+    const struct query *query = context;
+    return query->visit(budget, query->context);
+}
+
 static int pass_holder(const struct walrus_name_holder *holder, void *context)
 {
     const struct query *query = context;
@@ -265,6 +271,8 @@ static enum walrus_code get_space(struct service *service, struct service_space 
     walrus_compression_info(service->log, &compression);
     *space = (struct service_space){
         .compression = compression.setting, .may_have_packs = compression.may_have_packs, .blocks = compression.space};
+    space->budget_bytes = walrus_log_total_bytes(service->log);
+    space->lacks_room = walrus_log_lacks_room(service->log);
     if (service->directory_fd >= 0 && fstatvfs(service->directory_fd, &disk) == 0) {
         disk_space_correct(&disk);
         space->free_bytes = (uint64_t)disk.f_bavail * disk.f_frsize;
@@ -628,6 +636,8 @@ __attribute__((noinline)) static enum walrus_code ask_log(struct service *servic
         return walrus_name_holders(log, query->name, query->other_name, query->start, pass_holder, query, error);
     case QUERY_DIRECTORY_SETTINGS:
         return walrus_directory_find(log, query->name, query->row, error);
+    case QUERY_BUDGETS:
+        return walrus_budget_list(log, pass_budget, query, error);
     case QUERY_GROUP_FIND:
         return walrus_group_find(log, query->name, query->row, NULL, error);
     case QUERY_GROUP_LIST:

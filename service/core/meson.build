@@ -25,6 +25,7 @@ service_sources += files(
   'points.c',
   'refusals.c',
   'request.c',
+  'budgets.c',
   'retention_change.c',
   'result_list.c',
   'rows.c',

@@ -33,8 +33,9 @@ static const struct operation_type operations[OPERATIONS_END] = {
     CHANGE(APPEND_TOPICS) = {"append a batch", RIGHT_WRITE, FIELD_FLAGS | METADATA | FIELD_BATCH, RESULT_RECEIPTS,
                              METADATA, .haste = WALRUS_NONBLOCK, RULES(WRITE, BATCH, 1, KEEPS_NO_MORE, APPEND)},
     CHANGE(SYNC) = {"sync the log", RIGHT_ANY, RULES(SURVEY, AVAILABLE, 1, KEEPS_NO_MORE, ROUTINE)},
-    CHANGE(LOG_CONFIGURE) = {"configure the log", RIGHT_ADMIN, FIELD_FLAGS | FIELD_DEFAULTS | FIELD_TICKET, 0,
-                             FIELD_TICKET, RULES(ROOT, SETTING, 1, MAY_KEEP_MORE, OTHER)},
+    CHANGE(LOG_CONFIGURE) = {"configure the log", RIGHT_ADMIN,
+                             FIELD_FLAGS | FIELD_DEFAULTS | FIELD_EXTRAS | FIELD_TICKET, 0, FIELD_EXTRAS | FIELD_TICKET,
+                             RULES(ROOT, SETTING, 1, MAY_KEEP_MORE, OTHER)},
     CHANGE(NAMESPACE_CREATE) = {"create a namespace", RIGHT_WRITE,
                                 FIELD_NAME | FIELD_SETTINGS | FIELD_PARTITIONS | FIELD_TICKET | FIELD_NAMESPACE_TIME, 0,
                                 FIELD_SETTINGS | FIELD_PARTITIONS | FIELD_TICKET | FIELD_NAMESPACE_TIME,
@@ -159,8 +160,8 @@ static const struct operation_type operations[OPERATIONS_END] = {
     CHANGE(COPY) = {"copy entries", RIGHT_WRITE, FIELD_TOPIC | FIELD_ID | FIELD_FLAGS | FIELD_START | FIELD_ENTRIES,
                     RULES(WRITE, HANDLE, LEVEL_7, KEEPS_NO_MORE, ROUTINE)},
     CHANGE(DIRECTORY_CONFIGURE) = {"configure a directory", RIGHT_ADMIN,
-                                   FIELD_NAME | FIELD_FLAGS | FIELD_START | FIELD_DEFAULTS,
-                                   RULES(OWNER, NAME, LEVEL_7, MAY_KEEP_MORE, OTHER)},
+                                   FIELD_NAME | FIELD_FLAGS | FIELD_START | FIELD_DEFAULTS | FIELD_EXTRAS, 0,
+                                   FIELD_EXTRAS, RULES(OWNER, NAME, LEVEL_7, MAY_KEEP_MORE, OTHER)},
     CHANGE(NOTE_READER) = {"note a read with O_NONBLOCK", RIGHT_WRITE,
                            FIELD_TOPIC | FIELD_NAME | FIELD_ID | FIELD_START | FIELD_DETAIL, 0, FIELD_DETAIL,
                            RULES(CONSUME, HANDLE, LEVEL_8, KEEPS_NO_MORE, ROUTINE)},
@@ -272,6 +273,8 @@ static const struct operation_type operations[OPERATIONS_END] = {
                           READ_RULES(REACH, NAME)},
     READ(DIRECTORY_SETTINGS) = {"get a directory's settings", RIGHT_ANY, FIELD_NAME, RESULT_ROW,
                                 .barrier = BARRIER_NAMES, &row_directory, READ_RULES(REACH, NAME)},
+    READ(BUDGETS) = {"list the budgets", RIGHT_READ, 0, RESULT_ROWS, .barrier = BARRIER_FIGURES, &row_budget,
+                     READ_RULES(SURVEY, AVAILABLE)},
     READ(FRAMES) = {"read frames", RIGHT_READ, FIELD_TOPIC | FIELD_START | FIELD_COUNT, RESULT_BYTES,
                     READ_RULES(READ, HANDLE)},
     READ(EXCERPTS) = {"read many topics", RIGHT_READ, FIELD_FLAGS | FIELD_START | FIELD_LIMITS | FIELD_NAMES,
@@ -411,6 +414,19 @@ const char *mutation_name(enum mutation_kind kind)
     return operation_of(kind)->name;
 }
 
+void mutation_put_total(struct mutation *mutation, uint64_t total_bytes)
+{
+    mutation->has_extras = total_bytes != 0;
+    mutation->retention_bytes = total_bytes;
+    mutation->annotation = "";
+}
+
+uint64_t mutation_get_total(const struct mutation *mutation)
+{
+    const bool may_have = mutation->kind == MUTATION_LOG_CONFIGURE || mutation->kind == MUTATION_DIRECTORY_CONFIGURE;
+    return may_have && mutation->has_extras ? mutation->retention_bytes : 0;
+}
+
 const struct walrus_topic_extras *mutation_get_extras(const struct mutation *mutation,
                                                       struct walrus_topic_extras *extras)
 {
@@ -522,6 +538,8 @@ static struct level_need need_of_settings(const struct mutation *mutation)
         need = (struct level_need){rule->level, rule->action};
     } else if (mutation->kind == MUTATION_TOPIC_CREATE && (mutation->flags & WALRUS_CREATE_QUEUE) != 0) {
         need = (struct level_need){LEVEL_9, "create a queue"};
+    } else if (mutation_get_total(mutation) != 0) {
+        need = (struct level_need){LEVEL_9, "set a retention with total:SIZE"};
     }
     if (need.action == NULL)
         need.action = mutation_name(mutation->kind);

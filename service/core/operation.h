@@ -228,6 +228,13 @@ unsigned operation_absent_fields(const struct mutation *arguments, unsigned fiel
 /* WALRUS_E_INVALID if a field that is not optional is in `absent`. */
 enum walrus_code operation_check(const struct operation_type *operation, unsigned absent, struct walrus_error *error);
 
+/*
+ * The total:SIZE of the retention that MUTATION_LOG_CONFIGURE or MUTATION_DIRECTORY_CONFIGURE sets, or 0. It travels in
+ * the extras, which an older daemon refuses there.
+ */
+void mutation_put_total(struct mutation *mutation, uint64_t total_bytes);
+uint64_t mutation_get_total(const struct mutation *mutation);
+
 /* Copies the extras of a mutation that has passed its check into `extras`, and returns that. NULL if it has none. */
 const struct walrus_topic_extras *mutation_get_extras(const struct mutation *mutation,
                                                       struct walrus_topic_extras *extras);

@@ -63,6 +63,7 @@ enum query_kind {
     QUERY_LINES = 55,       /* QUERY_ENTRIES with joined lines; see walrus_read_lines() */
     QUERY_JOB_RULES = 56,   /* of a cursor, or of the group "default" on a topic; see job_rules.h */
     QUERY_LOGGED = 57,      /* see walrus_logged_find(); start: the sequence; count and id: the two times */
+    QUERY_BUDGETS = 58,     /* see budgets.h */
     QUERY_KIND_END
 };
 

@@ -13,6 +13,7 @@
 #include "service/base/crc.h"
 #include "service/base/say.h"
 #include "service/core/backend.h"
+#include "service/core/budgets.h"
 
 #define MS_NS UINT64_C(1000000)
 #define DAY_MS UINT64_C(86400000)
@@ -439,8 +440,18 @@ static void report_hold(const char *topic, const char *group)
     pthread_mutex_unlock(&listener.mutex);
 }
 
+static void report_budget(const struct walrus_budget *budget)
+{
+    char text[BUDGET_NOTE_BYTES];
+    (void)budget_note(budget, text);
+    pthread_mutex_lock(&listener.mutex);
+    tell_locked(budget->state == WALRUS_BUDGET_JOBS_STAY ? EBUSY : EDQUOT, text);
+    pthread_mutex_unlock(&listener.mutex);
+}
+
 void retention_start_reports(struct service *log)
 {
     walrus_undo_set_notice(log->log, report_low_disk);
     walrus_retention_set_notice(log->log, report_hold);
+    walrus_budget_set_notice(log->log, report_budget);
 }

@@ -54,8 +54,8 @@ bool retention_change_warning(const struct retention_change *change, char text[R
 void retention_change_report(const struct retention_change *change, const char *topic);
 
 /*
- * Has a daemon say which topics give way to a low disk, and in which jobs hold an inherited limit back. `log` must have
- * an engine of its own.
+ * Has a daemon say which topics give way to a low disk, in which jobs hold an inherited limit back, and what its
+ * budgets do. `log` must have an engine of its own.
  */
 void retention_start_reports(struct service *log);
 

@@ -157,12 +157,13 @@ static const struct row_field topic_info_fields[] = {
     NUMBER(retention_directory),
     FLAG(is_queue),
     FLAG(has_logged_times),
+    FLAG(has_total),
 };
 TABLE(topic_info, 448);
 #undef STRUCT
 
 /* In a report, the last fields of the info follow the space. */
-#define INFO_FIELDS_AFTER_SPACE 5
+#define INFO_FIELDS_AFTER_SPACE 6
 static const struct row_type row_topic_info_of_report = {
     topic_info_fields, sizeof topic_info_fields / sizeof topic_info_fields[0] - INFO_FIELDS_AFTER_SPACE,
     sizeof(struct walrus_topic_info)};
@@ -172,7 +173,7 @@ static const struct row_field topic_report_fields[] = {
     NUMBER(space.disk_bytes), NUMBER(space.packed_bytes), NUMBER(space.plain_bytes),   NUMBER(space.waiting_bytes),
     FLAG(info.is_unique),     NUMBER(unique.ids),         NUMBER(unique.repeats),      NUMBER(waiting_letters),
     NUMBER(refusal_errno),    FLAG(ids_have_expired),     NUMBER(info.sync_directory), NUMBER(info.retention_directory),
-    FLAG(awaits_worker),      FLAG(info.is_queue),        FLAG(info.has_logged_times),
+    FLAG(awaits_worker),      FLAG(info.is_queue),        FLAG(info.has_logged_times), FLAG(info.has_total),
 };
 TABLE(topic_report, 512, .base = &row_topic_info_of_report);
 #undef STRUCT
@@ -223,9 +224,17 @@ TABLE(settings, 48);
 #define STRUCT struct walrus_directory_settings
 static const struct row_field directory_fields[] = {
     NUMBER(sync.mode),       NUMBER(sync.interval_ms), NUMBER(retention.mode),      NUMBER(retention.limit),
-    NUMBER(retention_bytes), NUMBER(sync_directory),   NUMBER(retention_directory),
+    NUMBER(retention_bytes), NUMBER(sync_directory),   NUMBER(retention_directory), NUMBER(total_bytes),
 };
-TABLE(directory, 40);
+TABLE(directory, 48);
+#undef STRUCT
+
+#define STRUCT struct walrus_budget
+static const struct row_field budget_fields[] = {
+    POINTER(directory), NUMBER(limit_bytes), NUMBER(used_bytes),   NUMBER(state),
+    POINTER(topic),     NUMBER(oldest_ns),   NUMBER(age_limit_ms),
+};
+TABLE(budget, 56);
 #undef STRUCT
 
 #define STRUCT struct walrus_topic_extras
@@ -388,8 +397,9 @@ static const struct row_field space_fields[] = {
     NUMBER(undo.consumed_bytes), NUMBER(undo.deleted_bytes), NUMBER(undo.deleted_topics),
     NUMBER(compression),         FLAG(may_have_packs),       NUMBER(blocks.disk_bytes),
     NUMBER(blocks.packed_bytes), NUMBER(blocks.plain_bytes), NUMBER(blocks.waiting_bytes),
+    NUMBER(budget_bytes),        FLAG(lacks_room),
 };
-TABLE(space, 104);
+TABLE(space, 120);
 #undef STRUCT
 
 #define STRUCT struct walrus_deleted_topic

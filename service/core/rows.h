@@ -7,6 +7,7 @@
 #ifndef WALRUS_SERVICE_ROWS_H
 #define WALRUS_SERVICE_ROWS_H
 
+#include <walrus/walrus_budget.h>
 #include <walrus/walrus_copy.h>
 #include <walrus/walrus_directories.h>
 #include <walrus/walrus_logged.h>
@@ -28,7 +29,8 @@ struct row_type {
 extern const struct row_type row_blocks, row_broker, row_consistency, row_cursor, row_deleted, row_error, row_group,
     row_job, row_limits, row_log_info, row_node, row_number, row_offset, row_packing, row_queue, row_receipt,
     row_report, row_run, row_settings, row_extras, row_space, row_topic_info, row_topic_report, row_undo, row_unique,
-    row_worker, row_outcome, row_excerpt, row_holder, row_copy_place, row_directory, row_job_rules, row_piece;
+    row_worker, row_outcome, row_excerpt, row_holder, row_copy_place, row_directory, row_job_rules, row_piece,
+    row_budget;
 
 /* Room for the result of any query. */
 union any_row {
@@ -38,6 +40,7 @@ union any_row {
     struct walrus_topic_extras extras;
     struct walrus_copy_place copy_place;
     struct walrus_directory_settings directory;
+    struct walrus_budget budget;
     struct walrus_node node;
     struct walrus_name_holder holder;
     struct walrus_run run;

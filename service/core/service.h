@@ -276,6 +276,8 @@ struct service_space {
     enum walrus_compression compression;
     bool may_have_packs;
     struct walrus_space blocks;
+    uint64_t budget_bytes; /* the total of the log's own retention, or 0 */
+    bool lacks_room;       /* walrus_log_lacks_room() */
 };
 
 enum walrus_code service_space_info(struct service *service, struct service_space *space, struct walrus_error *error);

@@ -13,6 +13,21 @@
 
 /* ---- topics ------------------------------------------------------------------------------------------------------ */
 
+/* The handle may have a name that the topic has left. */
+static enum walrus_code get_total(struct service_topic *topic, struct own_retention *retention,
+                                  struct walrus_error *error)
+{
+    char name[WALRUS_NAME_MAX + 1];
+    struct walrus_directory_settings found = {0};
+    struct query query = {QUERY_DIRECTORY_SETTINGS, .name = name, .row = &found};
+    const struct topic_identity wanted = {.id = topic->id, .name = service_topic_name(topic)};
+    if (service_topic_locate(topic->service, &wanted, name, READ_FRESH, &(struct walrus_error){0}) != WALRUS_OK)
+        (void)snprintf(name, sizeof name, "%s", wanted.name);
+    const enum walrus_code code = service_query(topic->service, &query, READ_FRESH, error);
+    retention->total_limit = found.total_bytes;
+    return code;
+}
+
 enum walrus_code service_topic_get_rules(struct service_topic *topic, const struct walrus_topic_info *info,
                                          struct topic_rules *rules, struct walrus_error *error)
 {
@@ -21,6 +36,8 @@ enum walrus_code service_topic_get_rules(struct service_topic *topic, const stru
     if (topic_rules_need_extras(info))
         code = service_topic_get_extras(topic, &extras, error);
     topic_rules_from_info(rules, info, &extras);
+    if (code == WALRUS_OK && info->has_total)
+        code = get_total(topic, &rules->retention, error);
     return code == WALRUS_OK ? service_topic_get_tagged_rules(topic, info, rules, error) : code;
 }
 
@@ -81,6 +98,8 @@ enum walrus_code service_topic_set_rules(struct service_topic *topic, const stru
                                          struct walrus_error *error)
 {
     struct topic_change change;
+    if (topic_rules_check_total(rules, which, error) != WALRUS_OK)
+        return WALRUS_E_INVALID;
     /* These come first, because an older daemon or level refuses them. Nothing has changed then. */
     for (unsigned row = TOPIC_RULE_FIRST_TAGGED; row < TOPIC_RULE_QUEUE; row++) {
         enum walrus_code code = (which & RULE_BIT(row)) != 0 ? set_tagged(topic, rules, row, error) : WALRUS_OK;
@@ -109,6 +128,8 @@ enum walrus_code service_topic_create(struct service *service, const char *name,
     /* A mount creates a plain topic first, and that would lose a chosen sync or retention when it becomes a queue. */
     const unsigned others =
         topic_rules_to_set(&template->rules) & ~(template->rules.is_queue ? 0 : TOPIC_RULES_AT_CREATION);
+    if (topic_rules_check_total(&template->rules, TOPIC_RULES_ALL, error) != WALRUS_OK)
+        return WALRUS_E_INVALID;
     topic_template_to_change(template, TOPIC_RULES_AT_CREATION, &change);
     flags |= WALRUS_CREATE | WALRUS_EXCLUSIVE | (template->rules.is_queue ? WALRUS_CREATE_QUEUE : 0);
     enum walrus_code code = service_topic_open_with_extras(service, name, flags, &change.settings,
@@ -138,7 +159,7 @@ enum walrus_code service_directory_get_rules(struct service *service, const char
     *rules =
         (struct topic_rules){.sync = {length > 0 && found.sync_directory == length, found.sync, found.sync_directory},
                              .retention = {length > 0 && found.retention_directory == length, found.retention,
-                                           found.retention_bytes, found.retention_directory}};
+                                           found.retention_bytes, found.retention_directory, found.total_bytes}};
     /* No shard has the name. */
     return code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code;
 }
@@ -154,6 +175,8 @@ enum walrus_code service_directory_set_rules(struct service *service, const char
                                  .flags = change.flags,
                                  .settings = change.settings,
                                  .sequence = change.extras.retention_bytes};
+    if ((which & RULE_BIT(TOPIC_RULE_RETENTION)) != 0 && rules->retention.is_own)
+        mutation_put_total(&configure, rules->retention.total_limit);
     return service_submit(service, &configure, error);
 }
 

@@ -63,10 +63,8 @@ static const char *rate_text(uint64_t rate, char room[RULE_TEXT_MAX])
 
 static const char *retention_text(const struct own_retention *retention, char room[RULE_TEXT_MAX])
 {
-    size_t length = strlen(walrus_retention_text(&retention->rule, room));
-    if (retention->size_limit != 0)
-        (void)snprintf(room + length, RULE_TEXT_MAX - length, ",bytes:%" PRIu64, retention->size_limit);
-    return room;
+    return walrus_retention_limits_text(
+        &(struct walrus_retention_limits){retention->rule, retention->size_limit, retention->total_limit}, room);
 }
 
 const char *rule_text(const struct rule *rule, const void *rules, char room[RULE_TEXT_MAX])
@@ -250,37 +248,14 @@ static bool says_inherited(const char *text)
     return says(text, "log") || says(text, "inherit");
 }
 
-/* A comma between two digits separates no limits, so that "bytes:1,5G" keeps the advice about its number. */
-static const char *find_second_limit(const char *text)
-{
-    const char *comma = strchr(text, ',');
-    while (comma != NULL && comma > text && isdigit((unsigned char)comma[-1]) && isdigit((unsigned char)comma[1]))
-        comma = strchr(comma + 1, ',');
-    return comma != NULL ? comma + 1 : NULL;
-}
-
 static enum walrus_code parse_retention(const char *text, struct own_retention *retention, struct walrus_error *error)
 {
-    const char *second = find_second_limit(text);
-    struct walrus_retention limits[2] = {0};
-    if (second == NULL)
-        return walrus_retention_parse(text, &retention->rule, error);
-    char *first = strndup(text, (size_t)(second - 1 - text));
-    if (first == NULL)
-        return service_fail_memory(error, "parse a retention");
-    enum walrus_code code = walrus_retention_parse(first, &limits[0], error);
-    free(first);
-    if (code == WALRUS_OK)
-        code = walrus_retention_parse(second, &limits[1], error);
-    if (code != WALRUS_OK)
-        return code;
-    size_t age = limits[0].mode == WALRUS_RETAIN_AGE ? 0 : 1;
-    if (limits[age].mode != WALRUS_RETAIN_AGE || limits[1 - age].mode != WALRUS_RETAIN_BYTES)
-        return service_fail(error, WALRUS_E_INVALID, EINVAL,
-                            "invalid value '%.60s' for retention (two limits must be age:TIME,bytes:SIZE)", text);
-    retention->rule = limits[age];
-    retention->size_limit = limits[1 - age].limit;
-    return WALRUS_OK;
+    struct walrus_retention_limits limits = {};
+    const enum walrus_code code = walrus_retention_parse_limits(text, &limits, error);
+    retention->rule = limits.rule;
+    retention->size_limit = limits.size_bytes;
+    retention->total_limit = limits.total_bytes;
+    return code;
 }
 
 /* These messages name the policy themselves, and not the label. */

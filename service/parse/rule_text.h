@@ -2,10 +2,12 @@
 #ifndef WALRUS_SERVICE_RULE_TEXT_H
 #define WALRUS_SERVICE_RULE_TEXT_H
 
+#include <walrus/walrus_budget.h>
+
 #include "service/rules/rule.h"
 
 /* Room for any value except a topic's name. */
-#define RULE_TEXT_MAX ((size_t)2 * WALRUS_POLICY_TEXT_MAX)
+#define RULE_TEXT_MAX ((size_t)WALRUS_LIMITS_TEXT_MAX)
 
 /* What reports put after an inherited value. The parser reads such a text as "log". */
 #define RULE_INHERITED_REMARK " (log)"

@@ -2,7 +2,7 @@
  * topic_config.h - settings of a topic as lines of key=value: what .config shows and takes. Knows nothing of FUSE.
  *
  *   sync=each|every:<n>ms|none|log    log: as the log
- *   retention=consumed|all|bytes:<n>|age:<n>|age:<n>,bytes:<n>|log|default
+ *   retention=consumed|all|bytes:<n>|age:<n>|age:<n>,bytes:<n>|log|default; a directory can add total:<n>
  *   framing=line|write|nul
  *   unfinished=append|drop            shown only if it is drop
  *   queue=yes|no                      shown only if it is yes, and then followed by the settings of the queue's group

@@ -1,4 +1,5 @@
 /* The tables of figures.h. figures.c and prometheus.c render them. */
+#include "service/core/budgets.h"
 #include "service/report/figures.h"
 
 #include <stdio.h>
@@ -38,10 +39,7 @@ uint64_t figures_saved_bytes(const struct walrus_space *space)
 
 void figures_from_log(struct figures *figures, const struct walrus_log_info *info, const struct service_space *space)
 {
-    struct walrus_retention retention = info->retention;
-    if (space != NULL && space->undo.default_retention) {
-        retention.mode = WALRUS_RETAIN_DEFAULT;
-    }
+    const struct walrus_retention_limits retention = budgets_log_retention(info, space);
     const struct figure rows[] = {
         NUMBER("topics", JSON, info->topic_count, METRIC("topics", "Topics in the log.")),
         NUMBER("namespaces", JSON, info->namespace_count, METRIC("namespaces", "Namespaces in the log.")),
@@ -78,7 +76,7 @@ void figures_from_log(struct figures *figures, const struct walrus_log_info *inf
                METRIC("recovered_adopted", "Topics whose names recovery took from their blocks.")),
         WORDS("sync", JSON, walrus_sync_policy_text(&info->sync, figures->words[0])),
         WORDS("consistency", JSON, walrus_consistency_text(&info->consistency, figures->words[1])),
-        WORDS("retention", JSON, walrus_retention_text(&retention, figures->words[2])),
+        WORDS("retention", JSON, walrus_retention_limits_text(&retention, figures->words[2])),
         WORDS("backend", JSON, figures_backend(info)),
         WORDS("backend_reason", JSON, info->backend_reason),
         FLAG("io_uring", JSON, info->io_uring_active),

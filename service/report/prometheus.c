@@ -7,6 +7,7 @@
 
 #include "service/base/clock.h"
 #include "service/base/escape.h"
+#include "service/core/budgets.h"
 #include "service/report/figures.h"
 #include "service/report/holds.h"
 #include "service/report/topic_names.h"
@@ -33,6 +34,9 @@ struct page {
     struct buffer of_letters;
     struct buffer of_sources;
     struct buffer of_shard_partitions;
+
+    struct budget_list budgets;
+    struct buffer of_budgets[3];
 
     struct holds *holds;
 };
@@ -191,6 +195,35 @@ static void add_source(struct page *page, const char *record, uint64_t heard_ns)
     buffer_free(&labels);
 }
 
+/* Adds the budget of that directory, or with nullptr all of them. */
+static void add_budgets(struct page *page, const char *directory)
+{
+    for (size_t i = 0; i < page->budgets.count; i++) {
+        const struct walrus_budget *budget = &page->budgets.items[i];
+        const struct figure figures[] = {
+            {.number = budget->limit_bytes,
+             .metric = "walrus_budget_limit_bytes",
+             .help = "The retention total:SIZE of a directory, or with an empty label of the log."},
+            {.number = budget->used_bytes,
+             .metric = "walrus_budget_used_bytes",
+             .help = "Disk space of the topics that share that total."},
+            {.number = budget_needs_attention(budget),
+             .metric = "walrus_budget_attention",
+             .help = "1 if the total is exceeded, or frees entries before their age limit."}};
+        static_assert(sizeof figures / sizeof *figures == sizeof page->of_budgets / sizeof *page->of_budgets);
+        if (directory != nullptr && strcmp(directory, budget->directory) != 0) {
+            continue;
+        }
+        struct buffer labels = {0};
+        add_label(&labels, "{directory", budget->directory);
+        buffer_append(&labels, "}", 1);
+        for (size_t k = 0; k < sizeof figures / sizeof *figures; k++) {
+            add_to_lines(&page->of_budgets[k], &figures[k], &labels);
+        }
+        buffer_free(&labels);
+    }
+}
+
 static void add_topic(const char *name, const struct service_topic_report *report, void *context)
 {
     const struct walrus_topic_info *info = &report->info;
@@ -317,6 +350,7 @@ static int keep_if_shown(const struct walrus_node *node, void *context)
             page->code = code;
         }
         keep_deleted_if_shown(page);
+        add_budgets(page, page->path);
     }
     page->path[length] = '\0';
     return page->code != WALRUS_OK;
@@ -342,7 +376,9 @@ static enum walrus_code collect(struct page *page)
     struct walrus_node root;
     enum walrus_code code;
     topic_names_add_unfinished(page->service, page->options->mode, &page->deleted);
+    budgets_read(page->service, page->options->mode, &page->budgets);
     if (page->options->shows == NULL) {
+        add_budgets(page, nullptr);
         for (size_t i = 0; i < page->deleted.count; i++) {
             keep_name(page, page->deleted.names[i]);
         }
@@ -368,6 +404,7 @@ static enum walrus_code collect(struct page *page)
     }
     buffer_free(&page->names);
     topic_names_free(&page->deleted);
+    budgets_free(&page->budgets);
     return code;
 }
 
@@ -402,6 +439,9 @@ enum walrus_code prometheus_add_all(struct buffer *text, struct service *service
         code = add_holds(&page, text);
     }
     holds_destroy(page.holds);
+    for (size_t i = 0; i < sizeof page.of_budgets / sizeof *page.of_budgets; i++) {
+        move_text(&page.of_budgets[i], text);
+    }
     move_lines(page.of_topics, text);
     move_text(&page.of_troubles, text);
     move_text(&page.of_letters, text);

@@ -83,7 +83,7 @@ static bool is_same_sync(const struct own_sync *left, const struct own_sync *rig
 static bool is_same_retention(const struct own_retention *left, const struct own_retention *right)
 {
     return left->rule.mode == right->rule.mode && left->rule.limit == right->rule.limit &&
-           left->size_limit == right->size_limit;
+           left->size_limit == right->size_limit && left->total_limit == right->total_limit;
 }
 
 static bool is_same_consistency(const struct own_consistency *left, const struct own_consistency *right)

@@ -33,6 +33,7 @@ struct own_retention {
     struct walrus_retention rule;
     uint64_t size_limit; /* in bytes, beside an age limit; or 0 */
     uint32_t directory_bytes;
+    uint64_t total_limit; /* in bytes, of a directory or the log (walrus_budget.h); or 0 */
 };
 
 struct own_consistency {

@@ -37,7 +37,8 @@ static const struct rule rows[TOPIC_RULE_COUNT] = {
             MEMBER(retention),
             .level = LEVEL_1,
             .help = "which entries to keep: consumed (until every group has consumed them), all, bytes:SIZE (such as "
-                    "10G) or age:TIME (such as 7d); age:TIME,bytes:SIZE sets both limits. 7d or 10G alone also works",
+                    "10G) or age:TIME (such as 7d); age:TIME,bytes:SIZE sets both limits. 7d or 10G alone also works. "
+                    "On a directory, total:SIZE limits the disk space of its topics together",
             .help_to_create = " (default: the setting of its directory, or else of the log)",
             .help_to_change = "; inherit or log means the setting of the directory, or else of the log",
             .engine_flags = WALRUS_SET_RETENTION,
@@ -188,6 +189,8 @@ enum walrus_code topic_rules_complete(struct topic_rules *rules, unsigned given,
                                 .unfinished = UNFINISHED_DROP,
                                 .group.backoff_ms = WALRUS_FIRST_BACKOFF_MS};
     struct walrus_queue_settings *queue = &first.group.queue;
+    if (topic_rules_check_total(rules, given, error) != WALRUS_OK)
+        return WALRUS_E_INVALID;
     if (!rules->is_queue && (given & TOPIC_RULES_OF_QUEUE & ~RULE_BIT(TOPIC_RULE_QUEUE)) != 0)
         return service_fail(error, WALRUS_E_INVALID, EINVAL,
                             "only a queue has settings for its jobs; add --queue, or give them to a group");
@@ -209,7 +212,16 @@ enum walrus_code topic_rules_complete(struct topic_rules *rules, unsigned given,
 
 bool topic_rules_need_extras(const struct walrus_topic_info *info)
 {
-    return info->has_size_limit;
+    return info->has_size_limit || info->has_total;
+}
+
+enum walrus_code topic_rules_check_total(const struct topic_rules *rules, unsigned which, struct walrus_error *error)
+{
+    if ((which & RULE_BIT(TOPIC_RULE_RETENTION)) == 0 || !rules->retention.is_own || rules->retention.total_limit == 0)
+        return WALRUS_OK;
+    return service_fail(error, WALRUS_E_INVALID, EINVAL,
+                        "total:SIZE limits the topics of a directory together, so a topic cannot have it; set it on "
+                        "the directory, or give the topic bytes:SIZE");
 }
 
 bool topic_rules_need_tags(const struct walrus_topic_info *info)

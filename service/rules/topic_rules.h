@@ -69,7 +69,11 @@ unsigned topic_rules_to_set(const struct topic_rules *rules);
 [[nodiscard]] enum walrus_code topic_rules_complete(struct topic_rules *rules, unsigned given, const char *name,
                                                     struct walrus_error *error);
 
-/* True if a setting has a value that is not in `info`, but in the topic's extras. */
+/* WALRUS_E_INVALID if the rows `which` would give a topic a total, which only directories and the log can have. */
+[[nodiscard]] enum walrus_code topic_rules_check_total(const struct topic_rules *rules, unsigned which,
+                                                       struct walrus_error *error);
+
+/* True if a setting has a value that is not in `info`, but in the topic's extras or in its directory. */
 bool topic_rules_need_extras(const struct walrus_topic_info *info);
 
 /* False if all tagged settings and those of a queue have their default, which saves asking for them. */

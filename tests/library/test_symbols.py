@@ -17,6 +17,7 @@ VARIABLES |= {name: "what forked children have to close, whichever log it is of 
 VARIABLES |= {"sigbus": "the handler of a signal is the process's (io_sigbus.c); one log or many share it"}
 VARIABLES |= {name: "the locks that a predecessor passed to this process (walrus_locks_import)" for name in ("imported", "imported_count")}
 VARIABLES |= {"own_draws": "a thread's own: whether it is drawing on a ballast (ballast.c)"}
+VARIABLES |= {"overrun_log": "a thread's own: its append has got far ahead of a budget (directory_space.c)"}
 VARIABLES |= {"stamp_in_use": "a thread's own: walrus_stamp_use()"}
 VARIABLES |= {"announcer_in_use": "a thread's own: walrus_announcer_use()"}
 VARIABLES |= {"compresses_new_logs": "a thread's own: walrus_compress_new_logs()"}

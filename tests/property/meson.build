@@ -1,6 +1,6 @@
 # Random operations against a model in memory, on every backend, with closes, kills and power cuts.
-model_sources = files('model.c', 'model_consume.c', 'model_groups.c', 'model_jobs.c', 'model_once.c', 'model_queue.c',
-  'model_read.c', 'model_rename.c', 'model_retain.c', 'model_session.c', 'model_split.c', 'model_write.c',
+model_sources = files('model.c', 'model_budget.c', 'model_consume.c', 'model_groups.c', 'model_jobs.c', 'model_once.c',
+  'model_queue.c', 'model_read.c', 'model_rename.c', 'model_retain.c', 'model_session.c', 'model_split.c', 'model_write.c',
   '../crash/job_model.c', '../crash/once_model.c')
 model_test = executable('model_test', model_sources, 'model_test.c', include_directories: test_includes, link_with: support,
   link_args: job_clock, dependencies: [walrus_dep])
@@ -17,6 +17,10 @@ foreach backend : ['mmap', 'memory']
 endforeach
 foreach name, more : {'': [], ' in packs': ['--packs']}
   test('model of runs' + name, model_test, args: ['--lines', '--ops', '3000', '--backend', 'memory'] + more, suite: 'unit', timeout: 180)
+endforeach
+foreach name, more : {'': [], ' in packs': ['--packs']}
+  test('model of totals' + name, model_test, args: ['--totals', '--metadata', '--ops', '3000', '--backend', 'memory'] + more,
+    suite: 'unit', timeout: 180)
 endforeach
 test('model of reserving reads among released jobs', model_test, args: ['--ops', '7000', '--backend', 'memory', '--seed', '2'],
   suite: ['unit', 'long'], timeout: 180)

@@ -167,6 +167,7 @@ struct run {
 extern const char *const topic_names[NAMES];
 extern const char *const first_partition_names[NAMES];
 extern const char *const group_names[GROUPS];
+extern const char *const directory_names[DIRECTORIES];
 
 /* Says what is different, with the seed, and ends the process. */
 __attribute__((noreturn, format(printf, 2, 3))) void differ(struct run *run, const char *format, ...);
@@ -218,6 +219,19 @@ void note_limits(struct run *run);
 void lower_limit(struct run *run, struct model_topic *topic, uint64_t sequence);
 /* Has retention do its work (without threads), and compares what it has freed with what it had to. */
 void look_at_retention(struct run *run);
+
+/* `end`, or the first unfinished job or dead letter before it: one that surely is there, or with `surely` may be. */
+uint64_t before_any_jobs(const struct run *run, const struct model_topic *topic, uint64_t end, bool surely);
+
+/* ---- the totals of directories (model_budget.c) ---- */
+
+extern bool model_sets_totals;
+
+bool has_totals(const struct run *run);
+/* The totals above the topic may free the entries before this one. */
+uint64_t before_totals(const struct run *run, const struct model_topic *topic, bool surely);
+/* Without threads: has the totals do their work, and compares their sums with the blocks. */
+void look_at_totals(struct run *run, uint64_t clock_ns);
 
 /* ---- calls ---- */
 

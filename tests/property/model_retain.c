@@ -133,11 +133,8 @@ static bool has_had_letters(const struct model_topic *topic)
     return false;
 }
 
-/* A limit that the topic only inherits ends at the first unfinished job or dead letter. */
-static uint64_t before_jobs(const struct run *run, const struct model_topic *topic, uint64_t end, bool surely)
+uint64_t before_any_jobs(const struct run *run, const struct model_topic *topic, uint64_t end, bool surely)
 {
-    if (topic->retention.mode != WALRUS_RETAIN_INHERIT)
-        return end;
     for (unsigned g = 0; g < GROUPS; g++) {
         const struct model_cursor *cursor = &topic->cursors[g];
         const bool may_hold = workers_of(run, topic, g) != NO_WORKERS || (g == 0 && has_had_letters(topic));
@@ -149,8 +146,13 @@ static uint64_t before_jobs(const struct run *run, const struct model_topic *top
     return before_letters(topic, end, surely);
 }
 
-/* Entries before this one go, as far as they fill blocks. */
-static uint64_t policy_limit(const struct run *run, const struct model_topic *topic, uint64_t now, bool surely)
+/* A limit that the topic only inherits ends at the first unfinished job or dead letter. */
+static uint64_t before_jobs(const struct run *run, const struct model_topic *topic, uint64_t end, bool surely)
+{
+    return topic->retention.mode == WALRUS_RETAIN_INHERIT ? before_any_jobs(run, topic, end, surely) : end;
+}
+
+static uint64_t rule_limit(const struct run *run, const struct model_topic *topic, uint64_t now, bool surely)
 {
     struct walrus_retention retention = in_force(run, topic);
     switch (retention.mode) {
@@ -167,11 +169,25 @@ static uint64_t policy_limit(const struct run *run, const struct model_topic *to
     }
 }
 
+/* Entries before this one go, as far as they fill blocks. */
+static uint64_t policy_limit(const struct run *run, const struct model_topic *topic, uint64_t now, bool surely)
+{
+    const uint64_t by_rule = rule_limit(run, topic, now, surely);
+    const uint64_t by_totals = surely ? 0 : before_totals(run, topic, false);
+    return by_rule > by_totals ? by_rule : by_totals;
+}
+
 /* ---- what is gone ---- */
+
+/* An append that gets far ahead of a total does the janitor's work itself. */
+static bool frees_at_any_moment(const struct run *run)
+{
+    return run->threads || has_totals(run);
+}
 
 void note_limit(struct run *run, struct model_topic *topic)
 {
-    uint64_t limit = run->threads ? policy_limit(run, topic, now_ns(), false) : 0;
+    uint64_t limit = frees_at_any_moment(run) ? policy_limit(run, topic, now_ns(), false) : 0;
     if (limit > topic->first_high)
         topic->first_high = limit;
 }
@@ -186,7 +202,7 @@ void note_limits(struct run *run)
 
 void lower_limit(struct run *run, struct model_topic *topic, uint64_t sequence)
 {
-    if (!run->threads)
+    if (!frees_at_any_moment(run))
         return;
     topic->first_high = sequence;
     note_limit(run, topic);
@@ -291,8 +307,10 @@ void look_at_retention(struct run *run)
         if (topic->handle && may_look_late(run, topic))
             janitor_note_topic(&run->log->janitor, topic->handle);
     }
-    if (!run->threads)
+    if (!run->threads) {
         janitor_look(&run->log->janitor, run->clock_ns + DATES_NS);
+        look_at_totals(run, run->clock_ns + DATES_NS);
+    }
     for (size_t t = 0; t < TOPICS; t++) {
         if (run->topics[t].handle)
             look_at_one(run, &run->topics[t], limits[t]);

@@ -3,8 +3,9 @@
  * (on the simulated disk) power cuts in between.
  *
  *   model_test [--ops N] [--seed S] [--backend fd|fd-no-uring|mmap|memory] [--dir PARENT]
- *              [--break gaps|counts|keys|positions] [--metadata] [--lines] [--jobs] [--once] [--packs]
+ *              [--break gaps|counts|keys|positions] [--metadata] [--lines] [--jobs] [--once] [--packs] [--totals]
  *
+ * --totals gives directories the retention total:SIZE.
  * --lines appends batches as text, which topics of lines store in runs.
  * --packs packs blocks after every few calls. On real files the log's thread also packs them without a delay.
  * --jobs runs one queue whose jobs have keys and due times instead, on the simulated disk.
@@ -133,6 +134,7 @@ int main(int argc, char **argv)
         {"jobs", no_argument, NULL, 'j'},
         {"once", no_argument, NULL, 'O'},
         {"packs", no_argument, NULL, 'p'},
+        {"totals", no_argument, NULL, 'T'},
         {"lines", no_argument, NULL, 'L'},
         {NULL, 0, NULL, 0},
     };
@@ -161,6 +163,9 @@ int main(int argc, char **argv)
             break;
         case 'L':
             payload_is_line = true;
+            break;
+        case 'T':
+            model_sets_totals = true;
             break;
         case 'm':
             sample_metadata_is_on = true;

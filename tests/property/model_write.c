@@ -197,7 +197,7 @@ void configure_topic(struct run *run)
 }
 
 /* An outer one comes before those inside it. */
-static const char *const directory_names[DIRECTORIES] = {"space", "space/deep", "new"};
+const char *const directory_names[DIRECTORIES] = {"space", "space/deep", "new"};
 
 void configure_directory(struct run *run)
 {
@@ -209,6 +209,8 @@ void configure_directory(struct run *run)
     struct walrus_error error = {0};
     struct walrus_node node;
     wanted.retention_bytes = some_extras(run, wanted.retention).retention_bytes;
+    if (model_sets_totals && wanted.retention.mode >= WALRUS_RETAIN_ALL && random_percent(&run->random, 80))
+        wanted.total_bytes = 1 + random_below(&run->random, random_percent(&run->random, 50) ? 100000 : 2000000);
     const bool exists = walrus_lookup(run->log, directory_names[index], &node, NULL) == WALRUS_OK;
     enum walrus_code code = walrus_directory_configure(run->log, directory_names[index], &wanted, which, &error);
     if (!exists && code == WALRUS_E_NOT_FOUND)
@@ -220,6 +222,7 @@ void configure_directory(struct run *run)
     if (which & WALRUS_SET_RETENTION) {
         own->retention = wanted.retention;
         own->retention_bytes = wanted.retention_bytes;
+        own->total_bytes = wanted.total_bytes;
     }
 }
 
@@ -240,6 +243,7 @@ struct walrus_directory_settings settings_in_force(const struct run *run, const 
         if (next->retention.mode != WALRUS_RETAIN_INHERIT) {
             found.retention = next->retention;
             found.retention_bytes = next->retention_bytes;
+            found.total_bytes = next->total_bytes;
             found.retention_directory = bytes;
         }
     }

@@ -7,6 +7,7 @@
 #include "service/base/clock.h"
 #include "service/base/own_topic.h"
 #include "service/base/shell_word.h"
+#include "service/core/budgets.h"
 #include "tools/cmd/commands.h"
 #include "tools/cli/shared_options.h"
 #include "tools/feed/contact.h"
@@ -155,8 +156,12 @@ static void print_log(const struct snapshot *snapshot)
         print_space(&snapshot->space);
     out_printf(&std_out, "sync           %s\n", walrus_sync_policy_text(&info->sync, text));
     out_printf(&std_out, "consistency    %s\n", walrus_consistency_text(&info->consistency, text));
+    const struct walrus_retention_limits retention =
+        budgets_log_retention(info, snapshot->has_space ? &snapshot->space : NULL);
+    char rule[WALRUS_LIMITS_TEXT_MAX];
+
     out_printf(&std_out, "retention      %s; freed since open: %" PRIu64 " %s, %s\n",
-               walrus_retention_text(&info->retention, text), info->freed_blocks,
+               walrus_retention_limits_text(&retention, rule), info->freed_blocks,
                noun_for(info->freed_blocks, "block", "blocks"), size_phrase(info->freed_bytes, sizes[0]));
     out_printf(&std_out, "backend        %s%s%s\n", figures_backend(info), info->backend_reason[0] != '\0' ? ": " : "",
                info->backend_reason);

@@ -520,6 +520,7 @@ struct walrus_topic_info {
     uint32_t unique_ms;       /* the time of walrus_topic_set_unique(), or 0 */
     bool is_queue;            /* it has queue=yes, so the group "default" has the topic's own settings here */
     bool has_logged_times;    /* `walrus copy --files` has given entries producer's times, by which commands search */
+    bool has_total;           /* the retention that it inherits has a limit total:SIZE */
     struct walrus_unique_info unique;
     struct walrus_space space;
     /* If a setting is inherited from a namespace, so many bytes of the topic's name are its name. Otherwise 0. */

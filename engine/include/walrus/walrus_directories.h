@@ -12,6 +12,7 @@ struct walrus_directory_settings {
     struct walrus_sync_policy sync;
     struct walrus_retention retention;
     uint64_t retention_bytes; /* as in struct walrus_topic_extras */
+    uint64_t total_bytes;     /* a part of the retention (walrus_budget.h), or 0 */
     uint32_t sync_directory;  /* only in results; both as in struct walrus_topic_info */
     uint32_t retention_directory;
 };
@@ -24,7 +25,10 @@ enum walrus_code walrus_directory_configure(struct walrus_log *log, const char *
                                             const struct walrus_directory_settings *settings, unsigned which,
                                             struct walrus_error *error);
 
-/* Gives each setting from the nearest namespace that has it: `name` itself, or one above. The name need not exist. */
+/*
+ * Gives each setting from the nearest namespace that has it: `name` itself, or one above. The name need not exist. If
+ * none has a retention, total_bytes is that of the log.
+ */
 enum walrus_code walrus_directory_find(struct walrus_log *log, const char *name,
                                        struct walrus_directory_settings *settings, struct walrus_error *error);
 

@@ -43,7 +43,7 @@ static void plan_retention(struct repair *repair)
                                                                .namespace_ns = node->unlink.namespace_ns,
                                                                .held = 1});
         if (node->deleted || record->retention_mode == WALRUS_RETAIN_INHERIT ||
-            record->retention_mode == WALRUS_RETAIN_ALL)
+            (record->retention_mode == WALRUS_RETAIN_ALL && record->total_bytes == 0))
             continue;
         struct catalog_record keeps_all = {.type = CATALOG_CHANGED,
                                            .node_id = node->id,
@@ -88,6 +88,7 @@ static void plan_compression(struct repair *repair)
     repair_add_record(repair, &(struct catalog_record){.type = CATALOG_LOG_CHANGED,
                                                        .retention_mode = (uint8_t)recovery->stored_retention.mode,
                                                        .retention_limit = recovery->stored_retention.limit,
+                                                       .total_bytes = recovery->stored_total_bytes,
                                                        .compression = WALRUS_COMPRESSION_ON,
                                                        .time_ns = clock_realtime_ns()});
 }

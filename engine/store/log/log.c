@@ -71,7 +71,7 @@ static enum walrus_code create_catalog(struct io *io, struct walrus_error *error
 {
     if (!compresses_new_logs)
         return catalog_create(io, random_id(), 0, NULL, error);
-    struct catalog_record settings = log_settings_record(&(struct walrus_retention){.mode = WALRUS_RETAIN_DEFAULT});
+    struct catalog_record settings = log_settings_record(&(struct walrus_retention){.mode = WALRUS_RETAIN_DEFAULT}, 0);
     settings.compression = WALRUS_COMPRESSION_ON;
     return catalog_create(io, random_id(), FORMAT_PACKS, &settings, error);
 }

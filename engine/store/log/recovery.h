@@ -149,6 +149,7 @@ struct node_record {
     uint32_t sync_interval_ms;
     uint64_t retention_limit;
     uint64_t retention_bytes;
+    uint64_t total_bytes;
     struct catalog_queue queue;
     char *dead_letter; /* of the queue; owned, or NULL */
     char *annotation;  /* likewise */
@@ -268,6 +269,7 @@ struct recovery {
     bool cursors_on_record;
     bool journal_on_record;
     struct walrus_retention stored_retention; /* of the log */
+    uint64_t stored_total_bytes;
     struct recovery_mark mark;
     struct recovery_packs packs;
     struct replayed_pages replayed;

@@ -87,6 +87,7 @@ static bool take_settings(struct found_node *node, const struct catalog_record *
     into->retention_mode = record->retention_mode;
     into->retention_limit = record->retention_limit;
     into->retention_bytes = record->retention_bytes;
+    into->total_bytes = record->total_bytes;
     free(into->annotation);
     into->annotation = record->annotation[0] ? strdup(record->annotation) : NULL;
     into->queue = record->queue;
@@ -121,6 +122,7 @@ static bool take_link(struct recovery *recovery, struct found_node *node, const 
             node->unlink.inherited =
                 (struct walrus_directory_settings){.retention = {record->retention_mode, record->retention_limit},
                                                    .retention_bytes = record->retention_bytes,
+                                                   .total_bytes = record->total_bytes,
                                                    .retention_directory = record->retention_directory};
         return true;
     }
@@ -191,6 +193,7 @@ enum walrus_code recovery_take_record(const struct catalog_record *record, void 
         return WALRUS_OK;
     case CATALOG_LOG_CHANGED:
         recovery->stored_retention = (struct walrus_retention){record->retention_mode, record->retention_limit};
+        recovery->stored_total_bytes = record->total_bytes;
         if (record->compression != 0)
             log_take_compression(recovery->log, record->compression);
         if (record->has_undo)

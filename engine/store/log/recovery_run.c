@@ -17,6 +17,7 @@
 #include "store/retain/unlinked.h"
 #include "store/topic/eras.h"
 #include "store/topic/former_names.h"
+#include "store/topic/budget_table.h"
 #include "store/topic/directory_settings.h"
 #include "store/topic/log_settings.h"
 #include "store/write/derived.h"
@@ -72,7 +73,8 @@ static enum walrus_code make_namespaces(struct recovery *recovery, struct walrus
         const struct walrus_directory_settings settings = {
             .sync = {record->sync_mode, record->sync_interval_ms},
             .retention = {record->retention_mode, record->retention_limit},
-            .retention_bytes = record->retention_bytes};
+            .retention_bytes = record->retention_bytes,
+            .total_bytes = record->total_bytes};
         if (added)
             directory_take_settings(&recovery->log->names, record->name, settings);
         recovery->has_partitions |= node->record.partitions > 0;
@@ -249,14 +251,19 @@ static void settle_retention(struct recovery *recovery)
         *stored = (struct walrus_retention){.mode = WALRUS_RETAIN_DEFAULT};
     else if (stored->mode > WALRUS_RETAIN_AGE)
         *stored = (struct walrus_retention){.mode = WALRUS_RETAIN_ALL}; /* a newer version's; that one frees */
-    if (in_force->mode == WALRUS_RETAIN_INHERIT)
-        *in_force = *stored;
+    if (in_force->mode != WALRUS_RETAIN_INHERIT) /* it replaces the whole rule, and so the total too */
+        return;
+    *in_force = *stored;
+    budget_table_set_total_of_log(recovery->log, recovery->stored_total_bytes);
+    if (recovery->stored_total_bytes != 0)
+        janitor_note_budgets(&recovery->log->janitor);
 }
 
 static bool has_new_retention(const struct recovery *recovery)
 {
     const struct walrus_retention *stored = &recovery->stored_retention, *in_force = &recovery->log->options.retention;
-    return stored->mode != in_force->mode || stored->limit != in_force->limit;
+    return stored->mode != in_force->mode || stored->limit != in_force->limit ||
+           recovery->stored_total_bytes != budget_table_total_of_log(recovery->log);
 }
 
 /* Before anything is freed by it: whoever opens the log next and says nothing must not free more. */
@@ -265,7 +272,7 @@ static enum walrus_code store_retention(struct recovery *recovery, struct walrus
     struct walrus_log *log = recovery->log;
     if (!has_new_retention(recovery))
         return WALRUS_OK;
-    struct catalog_record record = log_settings_record(&log->options.retention);
+    struct catalog_record record = log_settings_record(&log->options.retention, budget_table_total_of_log(log));
     uint64_t ticket;
     enum walrus_code code = catalog_append(&log->catalog, &record, &ticket, error);
     if (code == WALRUS_OK)
@@ -290,10 +297,12 @@ static enum walrus_code emit_names(struct catalog *into, void *context, struct w
     struct recovery *recovery = context;
     uint64_t highest_id = ROOT_NODE_ID;
     enum walrus_code code = group_table_emit(log_groups(recovery->log), into, &highest_id, error);
-    struct catalog_record of_log = log_settings_record(&recovery->log->options.retention);
+    struct catalog_record of_log =
+        log_settings_record(&recovery->log->options.retention, budget_table_total_of_log(recovery->log));
     uint64_t ticket;
     if (recovery->log->catalog_damaged) {
         of_log.retention_mode = WALRUS_RETAIN_ALL;
+        of_log.total_bytes = 0;
         directories_keep_all(&recovery->log->names);
         (void)topic_table_each(&recovery->log->names, keep_all, NULL, error);
     }

@@ -8,6 +8,7 @@
 #include "store/files/must.h"
 #include "store/files/sabotage.h"
 #include "store/pack/pack_damage.h"
+#include "store/topic/directory_space.h"
 #include "store/topic/sync.h"
 
 #define ROUND_BYTES ((uint64_t)64 << 20)
@@ -108,11 +109,20 @@ static int level_for(const struct block *block, bool hurries)
     return block->bytes <= SMALL_BLOCK_BYTES ? SMALL_BLOCK_LEVEL : PACK_LEVEL;
 }
 
-static int encode(struct pack_round *round, const struct block *block, uint64_t end_sequence)
+static bool exceeds_budget(struct walrus_topic *topic)
+{
+    pthread_mutex_lock(&topic->lock);
+    const enum space_level level = directory_space_level_locked(topic);
+    pthread_mutex_unlock(&topic->lock);
+    return level != SPACE_WITHIN;
+}
+
+static int encode(struct pack_round *round, struct walrus_topic *topic, const struct block *block,
+                  uint64_t end_sequence)
 {
     struct packer *packer = &round->log->packer;
     bool hurries = pack_round_is_in_background(round) && packer->is_far_behind;
-    bool may_rest = pack_round_is_in_background(round) && !round->is_short_of_space;
+    bool may_rest = pack_round_is_in_background(round) && !round->is_short_of_space && !exceeds_budget(topic);
     const struct pack_source source = {.file = block->segment->file,
                                        .segment_offset = block->segment_offset,
                                        .seed = block->seed,
@@ -204,7 +214,7 @@ static enum walrus_code add(struct pack_round *round, struct walrus_topic *topic
     enum walrus_code code = make_durable(topic, end_sequence, error);
     if (code != WALRUS_OK)
         return code;
-    int outcome = encode(round, block, end_sequence);
+    int outcome = encode(round, topic, block, end_sequence);
     if (outcome == -ECANCELED)
         return error_set(error, WALRUS_E_WOULD_BLOCK, 0, "the round was cut short");
     if (outcome == -ENOMEM)

@@ -10,6 +10,7 @@
 #include "store/pack/last_block.h"
 #include "store/pack/pack_round.h"
 #include "store/retain/janitor.h"
+#include "store/topic/directory_space.h"
 #include "store/topic/sync.h"
 #include "store/topic/topic_table.h"
 
@@ -54,7 +55,8 @@ static uint64_t due_locked(const struct look *look, size_t i)
     if (i + 1 < topic->blocks.count) {
         uint64_t finished_ns = topic->blocks.items[i + 1]->created_ns;
         bool clock_was_set_back = finished_ns > look->now_ns + SLEEP_MAX_NS;
-        return clock_was_set_back ? 0 : finished_ns + delay_ns;
+        bool exceeds_budget = directory_space_level_locked(topic) != SPACE_WITHIN;
+        return clock_was_set_back || exceeds_budget ? 0 : finished_ns + delay_ns;
     }
     /* The times of entries are old while a replica catches up, so the topic must also have stood still for a tick. */
     bool has_grown = topic->visible.sequence != max_u64(topic->packing.seen_sequence, topic->recovered_sequence);
@@ -160,10 +162,7 @@ static enum walrus_code pack_topic(struct pack_round *round, struct look *look, 
 /* What waits for packing, without the last block. */
 static uint64_t finished_bytes_locked(const struct walrus_topic *topic)
 {
-    if (topic->packing.waiting_bytes == 0 || atomic_load(&topic->deleted))
-        return 0;
-    const struct block *last = topic->blocks.items[topic->blocks.count - 1];
-    return topic->packing.waiting_bytes - (block_waits_for_packing(last) ? last->disk_bytes : 0);
+    return atomic_load(&topic->deleted) ? 0 : directory_space_waiting_locked(topic);
 }
 
 struct largest {

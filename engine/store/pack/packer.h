@@ -1,9 +1,9 @@
 /*
  * packer.h - the log's thread that decides which blocks to pack, and when. pack_round.h does the packing.
  *
- * A block is due when its successor is older than the delay. last_block.h says when a topic's last block is due. That
- * block is then sealed, so the next append begins a new one. These times are those of the entries, so a log that is
- * opened for a moment finds its old blocks due at once.
+ * A block is due when its successor is older than the delay, or at once while a budget is exceeded. last_block.h says
+ * when a topic's last block is due. That block is then sealed, so the next append begins a new one. These times are
+ * those of the entries, so a log that is opened for a moment finds its old blocks due at once.
  *
  * The thread is made with its first work. What fails is tried again later, and nobody is told: the block stays plain.
  */

@@ -12,6 +12,7 @@
 #include "store/consume/cursor_table.h"
 #include "store/consume/overdue.h"
 #include "store/consume/unsaved_retry.h"
+#include "store/retain/budget.h"
 #include "store/retain/head.h"
 #include "store/consume/group_cursor.h"
 #include "store/state/log_state.h"
@@ -356,6 +357,7 @@ static void enter_use_if_due(struct janitor *janitor)
         return;
     (void)topic_table_each(&log->names, note_settings, nullptr, nullptr);
     janitor_note_overdue(janitor, atomic_load(&log->timer.due_ns));
+    janitor_note_budgets(janitor);
 }
 
 static void queue_all_if_due(struct janitor *janitor)
@@ -454,6 +456,27 @@ static void release_undo(struct janitor *janitor, uint64_t now_ns, uint64_t want
     pthread_mutex_unlock(&janitor->worker.lock);
 }
 
+/* ---- budgets ---- */
+
+/* What the topics' other limits free goes first, so that the plan does not count it. A replica leaves plans to its leader. */
+static void keep_to_budgets(struct janitor *janitor, uint64_t now_ns, uint64_t room_bytes)
+{
+    pthread_mutex_lock(&janitor->worker.lock);
+    const bool is_due = room_bytes > 0 || janitor->budgets_at_ns <= clock_monotonic_ns();
+    if (is_due)
+        janitor->budgets_at_ns = UINT64_MAX;
+    pthread_mutex_unlock(&janitor->worker.lock);
+    if (!is_due || janitor->log->is_replica)
+        return;
+    look_at_queued(janitor, now_ns, 0);
+    const uint64_t retry_ns = budget_plan(janitor->log, &(struct budget_errand){.room_bytes = room_bytes});
+    look_at_queued(janitor, now_ns, 0);
+    pthread_mutex_lock(&janitor->worker.lock);
+    janitor->budgets_at_ns = min_u64(janitor->budgets_at_ns, retry_ns);
+    janitor_wake_locked(janitor);
+    pthread_mutex_unlock(&janitor->worker.lock);
+}
+
 /* ---- for a call that has found no room ---- */
 
 static void end_all_lingering(struct walrus_log *log)
@@ -476,6 +499,10 @@ void janitor_free_now(struct janitor *janitor, const struct janitor_errand *erra
         if (errand->undo_bytes > 0 && errand->releases == atomic_load(&log->undo.releases))
             release_undo(janitor, clock_realtime_ns(), errand->undo_bytes, false);
     }
+    /* A budget gives way to a full disk only when nothing else has. */
+    const bool needs_budgets = errand->releases == atomic_load(&log->undo.releases) && budget_may_give_way(log);
+    if (!janitor->paused)
+        keep_to_budgets(janitor, clock_realtime_ns(), needs_budgets ? errand->undo_bytes : 0);
     if (errand->ends_lingering)
         end_all_lingering(log);
     (void)clear_and_fit(janitor);
@@ -557,6 +584,7 @@ void janitor_look(struct janitor *janitor, uint64_t now_ns)
     pthread_mutex_unlock(&janitor->worker.lock);
     while (look_at_topics(janitor, now_ns, 0, NO_YIELD))
         ;
+    keep_to_budgets(janitor, now_ns, 0);
     release_undo(janitor, now_ns, wanted_by_disk(janitor), true);
     pthread_mutex_unlock(&janitor->round_lock);
 }
@@ -566,7 +594,7 @@ void janitor_look(struct janitor *janitor, uint64_t now_ns)
 static uint64_t wake_time_locked(const struct janitor *janitor)
 {
     return min_u64(min_u64(janitor->idle_at_ns, janitor->timer_at_ns),
-                   min_u64(janitor->unsaved_at_ns, janitor->disk_at_ns));
+                   min_u64(min_u64(janitor->unsaved_at_ns, janitor->disk_at_ns), janitor->budgets_at_ns));
 }
 
 static bool is_due_locked(const struct janitor *janitor)
@@ -609,6 +637,7 @@ static bool work(struct janitor *janitor, uint64_t yield_from_ns)
     end_lingering_if_wanted(janitor);
     queue_all_if_due(janitor);
     (void)look_at_topics(janitor, clock_realtime_ns(), 0, yield_from_ns);
+    keep_to_budgets(janitor, clock_realtime_ns(), 0);
     release_undo(janitor, clock_realtime_ns(), wanted_by_disk(janitor), false);
     give_back_idle_space(janitor);
     return clear_and_fit(janitor);
@@ -679,6 +708,7 @@ void janitor_init(struct janitor *janitor, struct walrus_log *log)
     *janitor = (struct janitor){
         .log = log, .run = log->io->no_threads ? NULL : run, .clear_now = clear, .blocks_end = &janitor->blocks};
     janitor->idle_at_ns = janitor->timer_at_ns = janitor->unsaved_at_ns = janitor->disk_at_ns = UINT64_MAX;
+    janitor->budgets_at_ns = UINT64_MAX;
     pthread_mutex_init(&janitor->round_lock, NULL);
     worker_thread_init(&janitor->worker, "walrus-janitor");
 }

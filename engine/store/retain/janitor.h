@@ -37,7 +37,7 @@ void janitor_clear(struct janitor *janitor);
 /* What janitor_free_now() frees beyond what retention no longer keeps. */
 struct janitor_errand {
     bool ends_lingering;
-    uint64_t undo_bytes; /* of what undo keeps */
+    uint64_t undo_bytes; /* of what undo keeps, or else of what the budgets keep */
     uint64_t releases;   /* if log_undo.releases differs, another thread has made room, and undo keeps all */
 };
 

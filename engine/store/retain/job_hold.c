@@ -48,6 +48,11 @@ static struct hold oldest_job_locked(const struct walrus_topic *topic)
     return lacks_own_group ? (struct hold){0, DEFAULT_GROUP_NAME} : hold;
 }
 
+uint64_t job_hold_first_known_locked(const struct walrus_topic *topic)
+{
+    return oldest_job_locked(topic).sequence;
+}
+
 uint64_t job_hold_locked(const struct walrus_topic *topic)
 {
     if (!inherits_limit_locked(topic))
@@ -55,7 +60,7 @@ uint64_t job_hold_locked(const struct walrus_topic *topic)
     return min_u64(letter_hold_checked_end_locked(topic), oldest_job_locked(topic).sequence);
 }
 
-static void search_letters_locked(struct walrus_topic *topic, uint64_t end)
+void job_hold_search_letters_locked(struct walrus_topic *topic, uint64_t end)
 {
     if (!atomic_load(&topic->letters.has_read_last)) {
         pthread_mutex_unlock(&topic->lock);
@@ -91,6 +96,6 @@ void job_hold_examine_locked(struct walrus_topic *topic, uint64_t end)
 {
     if (job_hold_locked(topic) >= end)
         return;
-    search_letters_locked(topic, end);
+    job_hold_search_letters_locked(topic, end);
     give_notice_locked(topic, end);
 }

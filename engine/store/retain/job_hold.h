@@ -18,4 +18,11 @@ uint64_t job_hold_locked(const struct walrus_topic *topic);
  */
 void job_hold_examine_locked(struct walrus_topic *topic, uint64_t end);
 
+/*
+ * For a budget, which frees no job even of a topic with a limit of its own. The first call gives the oldest job or dead
+ * letter that is known, or UINT64_MAX. The second searches the entries before `end`, and gives up the lock meanwhile.
+ */
+uint64_t job_hold_first_known_locked(const struct walrus_topic *topic);
+void job_hold_search_letters_locked(struct walrus_topic *topic, uint64_t end);
+
 #endif

@@ -1,4 +1,7 @@
 store_sources += files(
+  'budget.c',
+  'budget_cut.c',
+  'budget_survey.c',
   'group_use.c',
   'head.c',
   'janitor.c',

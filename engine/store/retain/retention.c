@@ -5,6 +5,7 @@
 #include "base/clock.h"
 #include "store/consume/group_cursor.h"
 #include "store/files/must.h"
+#include "store/retain/budget_cut.h"
 #include "store/retain/job_hold.h"
 #include "store/state/log_state.h"
 #include "store/read/seek.h"
@@ -453,6 +454,16 @@ static struct new_head find_head_locked(struct walrus_topic *topic, uint64_t now
     return head.sequence <= first_job ? head : head_at_block_locked(topic, keep_by_sequence_locked(topic, first_job));
 }
 
+/* The later of that head and the topic's cut. Likewise. */
+static struct new_head find_head_with_cut_locked(struct walrus_topic *topic, uint64_t now_ns, uint64_t horizon_ns,
+                                                 uint64_t hold)
+{
+    budget_cut_examine_locked(topic);
+    const struct new_head by_rule = find_head_locked(topic, now_ns, horizon_ns, hold);
+    const struct new_head by_cut = head_at_block_locked(topic, budget_cut_take_locked(topic));
+    return by_cut.sequence > by_rule.sequence ? by_cut : by_rule;
+}
+
 /* A replica frees only blocks whose entries a trim has already removed. */
 static size_t replica_keep_locked(struct walrus_topic *topic, uint64_t hold)
 {
@@ -476,7 +487,7 @@ bool retention_decide(struct walrus_topic *topic, uint64_t now_ns, uint64_t hori
     move->code = age_tail(topic, now_ns, &move->error);
     pthread_mutex_lock(&topic->lock);
     struct new_head head = topic->log->is_replica ? head_at_block_locked(topic, replica_keep_locked(topic, hold))
-                                                  : find_head_locked(topic, now_ns, horizon_ns, hold);
+                                                  : find_head_with_cut_locked(topic, now_ns, horizon_ns, hold);
     head.moves &= !is_outdated_locked(topic, limit);
     if (head.moves) {
         MUST(head.sequence <= topic->visible.sequence && !topic->log->catalog_damaged);

@@ -11,6 +11,7 @@
  *   consumed  a cursor has passed a block durably, was deleted, or a block was added behind what all have passed
  *   bytes     the topic has grown past the point that its last look worked out (topic->due_offset)
  *   age       the time has come that its last look worked out, or there is an entry where there was none
+ *   total     a plan for a budget has given the topic a cut (budget.h)
  * and for all of them a new block, new settings, and the opening of the log. Nothing is looked at for no reason.
  */
 #ifndef WALRUS_STORE_RETENTION_H

@@ -1,11 +1,13 @@
 #include "store/retain/room.h"
 
 #include "base/bytes.h"
+#include "base/clock.h"
 #include "format/block_header.h"
 #include "store/consume/cursor_table.h"
 #include "store/consume/group_table.h"
 #include "store/files/file_names.h"
 #include "store/read/plain_entries.h"
+#include "store/retain/budget.h"
 #include "store/retain/janitor.h"
 #include "store/state/log_state.h"
 #include "store/write/producers.h"
@@ -271,7 +273,7 @@ static bool ask_janitor(struct walrus_log *log, const struct room_wanted *wanted
     }
     if (is_storing_cursors(&log->room) || janitor_is_freeing(&log->janitor))
         return true;
-    return !over_quota && packer_holds_removed_block(&log->room);
+    return !over_quota && (packer_holds_removed_block(&log->room) || budget_may_give_way(log));
 }
 
 static void free_what_is_due(struct walrus_log *log, const struct room_wanted *wanted, bool over_quota)
@@ -294,9 +296,9 @@ static bool is_worth_a_try(struct walrus_log *log, struct room_wanted *wanted)
     uint64_t releases = atomic_load(&log->undo.releases);
     bool has_gained = gains != wanted->gains && wanted->tries < TRIES_MAX;
     bool has_released = releases != wanted->releases;
-    /* Only the second round frees what undo keeps, and the last blocks of queues. */
-    bool may_release = (log_undo_is_on(log) || atomic_load(&log->room.tails_are_due)) && wanted->tries < 2 &&
-                       !(wanted->flags & WALRUS_NONBLOCK);
+    /* Only the second round frees what undo and the budgets keep, and the last blocks of queues. */
+    bool keeps_more = log_undo_is_on(log) || atomic_load(&log->room.tails_are_due) || budget_may_give_way(log);
+    bool may_release = keeps_more && wanted->tries < 2 && !(wanted->flags & WALRUS_NONBLOCK);
     wanted->tries++;
     wanted->gains = gains;
     wanted->releases = releases;
@@ -316,4 +318,34 @@ bool room_make(struct walrus_log *log, struct room_wanted *wanted, enum walrus_c
         return false;
     }
     return is_worth_a_try(log, wanted);
+}
+
+/* ---- refusals ---- */
+
+static uint64_t usable_bytes(struct walrus_log *log)
+{
+    uint64_t free_bytes = 0;
+    (void)log->io->ops->free_bytes(log->io, &free_bytes);
+    return free_bytes - min_u64(free_bytes, log->options.free_bytes_min);
+}
+
+void room_note_refusal(struct walrus_log *log)
+{
+    atomic_store(&log->room.refused_free_bytes, usable_bytes(log));
+    atomic_store(&log->room.refused_ns, max_u64(clock_monotonic_ns(), 1));
+}
+
+/* Writers may have given up, so the answer must not wait for their next append. */
+bool room_is_lacking(struct walrus_log *log)
+{
+    constexpr uint64_t RELIEF_BYTES = 256 * KIB;
+    constexpr uint64_t DOUBT_NS = UINT64_C(60) * 1'000'000'000;
+    uint64_t refused_ns = atomic_load(&log->room.refused_ns);
+    if (refused_ns == 0)
+        return false;
+    const uint64_t usable = usable_bytes(log);
+    const bool has_gained = usable >= atomic_load(&log->room.refused_free_bytes) + RELIEF_BYTES;
+    /* The append was very large, or met a quota that the free space does not show. */
+    const bool is_outdated = usable >= log->options.block_bytes_max && clock_monotonic_ns() - refused_ns > DOUBT_NS;
+    return !((has_gained || is_outdated) && atomic_compare_exchange_strong(&log->room.refused_ns, &refused_ns, 0));
 }

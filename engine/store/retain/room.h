@@ -33,16 +33,21 @@ struct room_wanted {
     unsigned flags; /* WALRUS_NONBLOCK */
     /* private */
     unsigned tries;
+    unsigned packings; /* further tries, each after packing has made room */
     uint64_t gains;    /* log_room.gains before the last try */
     uint64_t releases; /* log_undo.releases, likewise */
 };
 
 /*
  * Answers `error`, which is WALRUS_E_NO_SPACE, and returns whether to try the call again. It stores the cursors that
- * lag, frees what retention no longer keeps and what lingers, and then some of what undo keeps. With WALRUS_NONBLOCK
- * it leaves that to the janitor, and changes *code and `error` to WALRUS_E_WOULD_BLOCK if there is anything to free.
- * The caller must hold no lock.
+ * lag, frees what retention no longer keeps and what lingers, and then some of what undo or a budget keeps. With
+ * WALRUS_NONBLOCK it leaves that to the janitor, and changes *code and `error` to WALRUS_E_WOULD_BLOCK if there is
+ * anything to free. The caller must hold no lock.
  */
 bool room_make(struct walrus_log *log, struct room_wanted *wanted, enum walrus_code *code, struct walrus_error *error);
+
+/* An append has failed for good because the disk is full. The second call is walrus_log_lacks_room(). */
+void room_note_refusal(struct walrus_log *log);
+bool room_is_lacking(struct walrus_log *log);
 
 #endif

@@ -73,6 +73,14 @@ void janitor_note_all(struct janitor *janitor)
     pthread_mutex_unlock(&janitor->worker.lock);
 }
 
+void janitor_note_budgets(struct janitor *janitor)
+{
+    pthread_mutex_lock(&janitor->worker.lock);
+    janitor->budgets_at_ns = 0;
+    janitor_wake_locked(janitor);
+    pthread_mutex_unlock(&janitor->worker.lock);
+}
+
 void janitor_note_overdue(struct janitor *janitor, uint64_t from_ns)
 {
     pthread_mutex_lock(&janitor->worker.lock);

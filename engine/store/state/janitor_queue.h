@@ -42,6 +42,7 @@ struct janitor {
     uint64_t idle_at_ns;  /* monotonic: when to look for idle files (files/idle_space.h); UINT64_MAX: never */
     uint64_t disk_at_ns;  /* likewise: when to see whether other programs have left the disk low (retain/undo.h) */
 
+    uint64_t budgets_at_ns;         /* likewise: when to plan for the budgets (retain/budget.h) */
     uint64_t unsaved_at_ns;         /* likewise: when to store what found no space (consume/unsaved.h) */
     uint64_t unsaved_ballast_bytes; /* what the ballast held at the last such failure */
 };
@@ -56,6 +57,8 @@ void janitor_note_reserved(struct janitor *janitor, uint64_t idle_ns);
 void janitor_note_topic(struct janitor *janitor, struct walrus_topic *topic);
 /* Any topic may. */
 void janitor_note_all(struct janitor *janitor);
+/* A budget may be exceeded. */
+void janitor_note_budgets(struct janitor *janitor);
 /* Jobs are overdue from that time of the monotonic clock on. */
 void janitor_note_overdue(struct janitor *janitor, uint64_t from_ns);
 /* A write has found no space with that much ballast. It is to be repeated in `wait_ns`, unless a date is set. */

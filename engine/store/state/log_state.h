@@ -56,12 +56,16 @@ struct log_settings {
 };
 
 struct table_node;
+struct walrus_budget;
 
 struct topic_table {
     pthread_mutex_t lock; /* the "names lock" */
     pthread_cond_t rename_ended;
     /* lock */
     struct table_node *nodes;      /* hash by whole name; "" is the root */
+    struct table_node *root;       /* constant */
+    struct table_node *budgets;    /* the nodes that have one (topic/budget_table.h) */
+    _Atomic uint64_t budget_count; /* may be read without the lock */
     struct table_node *ids;        /* hash of the topics by id; NULL until somebody looks an id up */
     _Atomic uint64_t topic_count;  /* may be read without the lock */
     uint64_t namespace_count;      /* the root apart */
@@ -97,6 +101,15 @@ struct log_undo {
     _Atomic uint64_t missing_on_a_node_bytes;
 };
 
+/* What the plans for all budgets share (retain/budget.h). The times are monotonic. */
+struct log_budgets {
+    pthread_mutex_t listing_lock;      /* held over walrus_expiry_list(); before all other locks */
+    _Atomic uint64_t retry_at_ns;      /* when to plan although nothing has grown; UINT64_MAX: never */
+    _Atomic uint64_t no_room_until_ns; /* they had nothing to give to a full disk, and are not asked before this time */
+    atomic_bool cluster_lacks_room;    /* of walrus_replica_check_budgets() */
+    void (*_Atomic notice)(const struct walrus_budget *budget);
+};
+
 /* What a full disk needs (retain/room.h). */
 struct log_room {
     struct ballast ballast;
@@ -107,10 +120,12 @@ struct log_room {
     _Atomic uint64_t id_chunks;    /* of all unique topics */
     _Atomic uint64_t ids_due_ms;   /* after this time the ids may need less ballast; 0: never */
     _Atomic uint64_t gains;        /* counts the events after which a refused call may find room */
-    pthread_mutex_t cursors_lock;  /* held over cursors_store_progress(); before all other locks */
-    pthread_mutex_t packing_lock;  /* guards the next two; no other lock is taken under it */
-    struct walrus_topic *packing_topic; /* of the block that the packer has taken last and still holds, or NULL */
-    uint64_t packing_end_sequence;      /* of that block */
+    _Atomic uint64_t refused_ns;   /* monotonic: when an append last found no room; 0: one has found some since */
+    _Atomic uint64_t refused_free_bytes; /* what the disk had then */
+    pthread_mutex_t cursors_lock;        /* held over cursors_store_progress(); before all other locks */
+    pthread_mutex_t packing_lock;        /* guards the next two; no other lock is taken under it */
+    struct walrus_topic *packing_topic;  /* of the block that the packer has taken last and still holds, or NULL */
+    uint64_t packing_end_sequence;       /* of that block */
 };
 
 /* What moves overdue jobs to their dead-letter topics (consume/overdue.h). */
@@ -149,6 +164,7 @@ struct walrus_log {
     struct log_settings settings;
     struct log_undo undo;
     void (*_Atomic hold_notice)(const char *topic, const char *group); /* of walrus_retention_set_notice() */
+    struct log_budgets budgets;
     struct log_room room;
     _Atomic int read_only_errno; /* why nothing can be changed (`io` is a frozen overlay then), or 0 */
     _Atomic bool awaits_change;  /* WALRUS_READ_UNTIL_CHANGED, and nothing was changed yet */

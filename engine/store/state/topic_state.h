@@ -17,6 +17,7 @@
 #include "store/state/job_rules.h"
 
 struct walrus_log;
+struct directory_space;
 struct group_cursor;
 struct topic_faults;
 struct topic_ids;
@@ -218,6 +219,15 @@ struct topic_expired {
     uint64_t stream_bytes;
 };
 
+/* The topic's part in the sums of the namespaces above it (topic/directory_space.h), and in their budgets. */
+struct topic_share {
+    struct directory_space *directory; /* the nearest one; nullptr while the topic has no name */
+    uint64_t bytes;                    /* these two as the sums have them */
+    uint64_t waiting_bytes;
+    bool is_surveyed;      /* by a plan (retain/budget.h); false once its place or retention has changed */
+    uint64_t cut_sequence; /* where a plan wants it to begin, or 0 */
+};
+
 /* What is known of the topic's dead letters (retain/letter_hold.h). */
 struct topic_letters {
     atomic_bool was_appended;                  /* one was, since the log was opened; set before that append */
@@ -277,6 +287,7 @@ struct walrus_topic {
     pthread_mutex_t lock;
     /* lock; never held over I/O */
     struct topic_blocks blocks;
+    struct topic_share share;
     struct topic_first first;
     struct topic_linger linger;
     struct topic_end_of_stream visible; /* readers see the entries below */

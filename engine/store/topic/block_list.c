@@ -3,6 +3,7 @@
 #include "base/array.h"
 #include "store/files/must.h"
 #include "store/state/log_state.h"
+#include "store/topic/directory_space.h"
 
 void topic_block_release(struct walrus_topic *topic, struct block *block)
 {
@@ -51,6 +52,8 @@ void topic_set_deleted(struct walrus_topic *topic, bool is_deleted)
     uint64_t bytes = topic->packing.waiting_bytes;
     if (atomic_exchange(&topic->deleted, is_deleted) != is_deleted)
         atomic_fetch_add_explicit(&topic->log->waiting_bytes, is_deleted ? -bytes : bytes, memory_order_relaxed);
+    if (is_deleted)
+        directory_space_enter_locked(topic, nullptr);
     pthread_mutex_unlock(&topic->lock);
 }
 
@@ -92,6 +95,7 @@ bool topic_replace_block(struct walrus_topic *topic, struct block *plain, struct
             atomic_fetch_sub(&topic->log->undo.consumed_bytes, plain->disk_bytes - pack->disk_bytes);
         plain->is_twin = true;
         *item = pack;
+        directory_space_recount_locked(topic);
     }
     pthread_mutex_unlock(&topic->lock);
     if (item)
@@ -106,6 +110,7 @@ void topic_leave_plain(struct walrus_topic *topic, struct block *block, bool for
         count_waiting_locked(topic, block->disk_bytes, false);
         block->stays_plain = for_good;
         block->has_failed = !for_good;
+        directory_space_recount_locked(topic);
     }
     pthread_mutex_unlock(&topic->lock);
     /* The close then writes a new mark, which spares the next open another try. */

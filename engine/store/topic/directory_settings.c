@@ -6,6 +6,7 @@
 #include <utlist.h>
 
 #include "base/error.h"
+#include "store/topic/budget_table.h"
 #include "store/topic/retention_notes.h"
 #include "store/topic/topic_table.h"
 
@@ -35,6 +36,7 @@ static enum walrus_code change_locked(struct walrus_log *log, struct table_node 
     if (which & WALRUS_SET_RETENTION) {
         node->settings.retention = settings->retention;
         node->settings.retention_bytes = settings->retention_bytes;
+        node->settings.total_bytes = settings->total_bytes;
     }
     table_record(node, node->unrecorded ? CATALOG_NAMESPACE_CREATED : CATALOG_CHANGED, &record);
     enum walrus_code code = catalog_append(&log->catalog, &record, ticket, error);
@@ -43,7 +45,11 @@ static enum walrus_code change_locked(struct walrus_log *log, struct table_node 
         return code;
     }
     node->unrecorded = false;
+    budget_table_set_locked(&log->names, node, node->settings.total_bytes);
     renew_below_locked(&log->names, node, *ticket);
+    if (node->settings.total_bytes != 0) {
+        janitor_note_budgets(&log->janitor);
+    }
     return WALRUS_OK;
 }
 
@@ -91,6 +97,9 @@ struct walrus_directory_settings directory_in_force(struct walrus_log *log, cons
     struct table_node *node = table_find(&log->names, name, strlen(name));
     struct walrus_directory_settings settings =
         table_settings_at(&log->names, node ? node : table_above(&log->names, name));
+    if (settings.retention_directory == 0) {
+        settings.total_bytes = budget_table_total_of_log(log);
+    }
     pthread_mutex_unlock(&log->names.lock);
     return settings;
 }
@@ -123,7 +132,9 @@ void directory_take_settings(struct topic_table *table, const char *name, struct
     if (settings.retention.mode != WALRUS_RETAIN_AGE) {
         settings.retention_bytes = 0;
     }
-    table_find(table, name, strlen(name))->settings = settings;
+    struct table_node *node = table_find(table, name, strlen(name));
+    node->settings = settings;
+    budget_table_set_locked(table, node, settings.total_bytes);
 }
 
 void directories_keep_all(struct topic_table *table)
@@ -131,8 +142,9 @@ void directories_keep_all(struct topic_table *table)
     for (struct table_node *node = table->nodes; node; node = node->hh.next) {
         if (node->settings.retention.mode != WALRUS_RETAIN_INHERIT) {
             node->settings.retention = (struct walrus_retention){.mode = WALRUS_RETAIN_ALL};
-            node->settings.retention_bytes = 0;
+            node->settings.retention_bytes = node->settings.total_bytes = 0;
         }
+        budget_table_set_locked(table, node, 0);
     }
     renew_below_locked(table, table_find(table, "", 0), 0);
 }

@@ -24,7 +24,8 @@ enum walrus_code directory_regain_locked(struct walrus_topic *topic, size_t name
 /* For recovery, before the namespace has topics. */
 void directory_take_settings(struct topic_table *table, const char *name, struct walrus_directory_settings settings);
 
-/* For a damaged catalog, of which a lost record may have said so: each retention of a namespace becomes "all". */
+/* For a damaged catalog, of which a lost record may have said so: each retention of a namespace becomes "all", and the
+ * log loses its budget. */
 void directories_keep_all(struct topic_table *table);
 
 #endif

@@ -6,6 +6,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
+#include "store/topic/budget_table.h"
 #include "store/topic/retention_notes.h"
 #include "store/topic/topic_table.h"
 
@@ -24,6 +25,7 @@ void log_settings_init(struct walrus_log *log)
 {
     pthread_mutex_init(&log->settings.change_lock, NULL);
     pthread_mutex_init(&log->settings.lock, NULL);
+    pthread_mutex_init(&log->budgets.listing_lock, NULL);
     log_settings_take_options(log);
 }
 
@@ -31,15 +33,17 @@ void log_settings_fini(struct walrus_log *log)
 {
     pthread_mutex_destroy(&log->settings.change_lock);
     pthread_mutex_destroy(&log->settings.lock);
+    pthread_mutex_destroy(&log->budgets.listing_lock);
 }
 
-struct catalog_record log_settings_record(const struct walrus_retention *retention)
+struct catalog_record log_settings_record(const struct walrus_retention *retention, uint64_t total_bytes)
 {
     bool is_default = retention->mode == WALRUS_RETAIN_DEFAULT;
     return (struct catalog_record){.type = CATALOG_LOG_CHANGED,
                                    .time_ns = clock_realtime_ns(),
                                    .retention_mode = (uint8_t)(is_default ? WALRUS_RETAIN_INHERIT : retention->mode),
-                                   .retention_limit = retention->limit};
+                                   .retention_limit = retention->limit,
+                                   .total_bytes = total_bytes};
 }
 
 static enum walrus_code look_again(struct walrus_topic *topic, void *context, struct walrus_error *error)
@@ -53,30 +57,36 @@ static enum walrus_code look_again(struct walrus_topic *topic, void *context, st
 
 /* Stored before anything is freed by it: whoever opens the log next and says nothing must not free more. */
 static enum walrus_code change_retention(struct walrus_log *log, const struct walrus_retention *retention,
-                                         struct walrus_error *error)
+                                         uint64_t total_bytes, struct walrus_error *error)
 {
-    struct catalog_record record = log_settings_record(retention);
+    struct catalog_record record = log_settings_record(retention, total_bytes);
     uint64_t ticket;
     enum walrus_code code = catalog_append(&log->catalog, &record, &ticket, error);
     if (code == WALRUS_OK)
         code = catalog_wait(&log->catalog, ticket, error);
     if (code != WALRUS_OK)
         return error_prefix(error, code, "store the log's retention");
+    /* Neither rule's total may apply to a topic that only the other rule lets go. */
+    budget_table_set_total_of_log(log, 0);
     pthread_mutex_lock(&log->settings.lock);
     log->settings.retention = *retention;
     pthread_mutex_unlock(&log->settings.lock);
+    budget_table_set_total_of_log(log, total_bytes);
+    if (total_bytes != 0)
+        janitor_note_budgets(&log->janitor);
     return topic_table_each(&log->names, look_again, NULL, error);
 }
 
 enum walrus_code log_configure(struct walrus_log *log, const struct walrus_sync_policy *sync,
-                               const struct walrus_retention *retention, struct walrus_error *error)
+                               const struct walrus_retention *retention, uint64_t total_bytes, struct walrus_error *error)
 {
     enum walrus_code code = WALRUS_OK;
     pthread_mutex_lock(&log->settings.change_lock);
     if (retention) {
         struct walrus_retention before = log->settings.retention; /* changed only under change_lock */
-        if (before.mode != retention->mode || before.limit != retention->limit)
-            code = change_retention(log, retention, error);
+        if (before.mode != retention->mode || before.limit != retention->limit ||
+            budget_table_total_of_log(log) != total_bytes)
+            code = change_retention(log, retention, total_bytes, error);
     }
     if (code == WALRUS_OK && sync) {
         atomic_store(&log->settings.sync, pack(sync));
@@ -104,7 +114,7 @@ void log_take_undo(struct walrus_log *log, const struct walrus_undo_settings *se
 static enum walrus_code change_undo(struct walrus_log *log, const struct walrus_undo_settings *settings,
                                     struct walrus_error *error)
 {
-    struct catalog_record record = log_settings_record(&log->settings.retention);
+    struct catalog_record record = log_settings_record(&log->settings.retention, budget_table_total_of_log(log));
     log_record_undo(&record, settings->time_ms, settings->bytes);
     uint64_t ticket;
     enum walrus_code code = catalog_append(&log->catalog, &record, &ticket, error);
@@ -144,7 +154,7 @@ static enum walrus_code note_for_packer(struct walrus_topic *topic, void *contex
 static enum walrus_code change_compression(struct walrus_log *log, enum walrus_compression setting,
                                            struct walrus_error *error)
 {
-    struct catalog_record record = log_settings_record(&log->settings.retention);
+    struct catalog_record record = log_settings_record(&log->settings.retention, budget_table_total_of_log(log));
     uint64_t ticket;
     record.compression = (uint8_t)setting;
     enum walrus_code code =

@@ -6,15 +6,16 @@
 
 #include "store/state/log_state.h"
 
-/* walrus_log_configure() */
+/* walrus_log_configure_with_total() */
 enum walrus_code log_configure(struct walrus_log *log, const struct walrus_sync_policy *sync,
-                               const struct walrus_retention *retention, struct walrus_error *error);
+                               const struct walrus_retention *retention, uint64_t total_bytes,
+                               struct walrus_error *error);
 /* From the options of the open; recovery does it again when it knows what is stored. */
 void log_settings_init(struct walrus_log *log);
 void log_settings_fini(struct walrus_log *log);
 void log_settings_take_options(struct walrus_log *log);
 /* What the catalog says of a retention of the log's. */
-struct catalog_record log_settings_record(const struct walrus_retention *retention);
+struct catalog_record log_settings_record(const struct walrus_retention *retention, uint64_t total_bytes);
 
 /* walrus_undo_configure() */
 enum walrus_code log_configure_undo(struct walrus_log *log, const struct walrus_undo_settings *settings,

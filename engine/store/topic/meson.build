@@ -1,7 +1,9 @@
 store_sources += files(
   'block_list.c',
   'block_size.c',
+  'budget_table.c',
   'directory_settings.c',
+  'directory_space.c',
   'eras.c',
   'former_names.c',
   'linger.c',

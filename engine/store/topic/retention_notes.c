@@ -1,7 +1,7 @@
 #include "store/topic/retention_notes.h"
 
 #include "base/bytes.h"
-#include "store/state/log_state.h"
+#include "store/topic/table_node.h"
 
 #define GRACE_NS_PER_MS (UINT64_C(1000000) / 5)
 #define GRACE_MIN_NS UINT64_C(100000000) /* the janitor looks no more often */
@@ -26,6 +26,21 @@ uint64_t retention_second_limit_locked(const struct walrus_topic *topic)
 bool retention_follows_log_locked(const struct walrus_topic *topic)
 {
     return topic->retention.mode == WALRUS_RETAIN_INHERIT && topic->inherited.retention.mode == WALRUS_RETAIN_INHERIT;
+}
+
+bool retention_has_total_locked(const struct walrus_topic *topic)
+{
+    if (retention_follows_log_locked(topic))
+        return atomic_load(&topic->log->names.root->space.limit_bytes) != 0;
+    return topic->retention.mode == WALRUS_RETAIN_INHERIT && topic->inherited.total_bytes != 0;
+}
+
+bool retention_yields_to_budget_locked(const struct walrus_topic *topic)
+{
+    const enum walrus_retention_mode mode = retention_in_force_locked(topic).mode;
+    const bool has_limit =
+        mode == WALRUS_RETAIN_AGE || mode == WALRUS_RETAIN_BYTES || retention_has_total_locked(topic);
+    return has_limit && !atomic_load(&topic->refuses);
 }
 
 bool retention_is_default_locked(const struct walrus_topic *topic)
@@ -54,10 +69,17 @@ void retention_note_growth_locked(struct walrus_topic *topic)
         janitor_note_topic(&topic->log->janitor, topic);
 }
 
+void retention_note_settings_locked(struct walrus_topic *topic)
+{
+    topic->share.is_surveyed = false;
+    topic->share.cut_sequence = 0;
+    retention_note_growth_locked(topic);
+}
+
 void retention_note_settings(struct walrus_topic *topic)
 {
     pthread_mutex_lock(&topic->lock);
-    retention_note_growth_locked(topic);
+    retention_note_settings_locked(topic);
     pthread_mutex_unlock(&topic->lock);
 }
 

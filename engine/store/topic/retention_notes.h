@@ -20,6 +20,12 @@ uint64_t retention_second_limit_locked(const struct walrus_topic *topic);
 /* True if neither the topic nor a namespace above it has a retention. */
 bool retention_follows_log_locked(const struct walrus_topic *topic);
 
+/* Whether the retention in force has a limit total:SIZE. A budget further above the topic does not count here. */
+bool retention_has_total_locked(const struct walrus_topic *topic);
+
+/* False for the retentions `all` and `consumed`, which promise to keep entries, and after a failed sync. */
+bool retention_yields_to_budget_locked(const struct walrus_topic *topic);
+
 /* True if the log's retention applies and is WALRUS_RETAIN_DEFAULT, which retention_in_force_locked() gives as
  * consumed. */
 bool retention_is_default_locked(const struct walrus_topic *topic);
@@ -32,6 +38,7 @@ bool retention_has_filled_tail_locked(const struct walrus_topic *topic);
 void retention_note_progress(struct walrus_topic *topic);
 /* What is in force for the topic has changed. Likewise. */
 void retention_note_settings(struct walrus_topic *topic);
+void retention_note_settings_locked(struct walrus_topic *topic);
 /* What was decided before the settings changed is done when it returns: nothing that they keep goes after that. Waits
  * for the disk, if there was something. */
 void retention_await_move(struct walrus_topic *topic);

@@ -8,6 +8,9 @@
 
 #include "format/catalog_record.h"
 #include "store/state/log_state.h"
+#include "store/topic/directory_space.h"
+
+struct budget_notes;
 
 struct table_node {
     UT_hash_handle hh;
@@ -17,6 +20,11 @@ struct table_node {
     struct walrus_attributes attributes; /* namespaces; a topic has its own */
     uint32_t partitions;                 /* namespaces */
     struct walrus_directory_settings settings; /* namespaces: their own */
+    struct directory_space space;              /* namespaces */
+    struct {
+        struct table_node *prev, *next;
+        struct budget_notes *notes; /* owned; may be NULL */
+    } budget;                       /* while it has one (budget_table.h) */
     uint64_t created_ns;
     uint64_t changed_ns; /* namespaces: when a child last came or went, if that is known */
     struct table_node *children;

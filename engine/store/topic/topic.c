@@ -14,6 +14,7 @@
 #include "store/files/must.h"
 #include "store/state/log_state.h"
 #include "store/topic/block_size.h"
+#include "store/topic/directory_space.h"
 #include "store/topic/linger.h"
 #include "store/topic/retention_notes.h"
 #include "store/topic/topic_faults.h"
@@ -253,6 +254,22 @@ static enum walrus_code keep_to_limit(struct walrus_topic *topic, const struct b
     return WALRUS_OK;
 }
 
+/* Narrows a new block to what the topic's budgets allow. A writer that has got far ahead of them must be able to wait. */
+static enum walrus_code keep_to_budgets(struct walrus_topic *topic, uint64_t least, uint64_t *bytes,
+                                        struct walrus_error *error)
+{
+    pthread_mutex_lock(&topic->lock);
+    const uint64_t most = directory_space_block_bytes_locked(topic);
+    const bool is_overrun = !topic->log->is_replica && directory_space_level_locked(topic) == SPACE_OVERRUN;
+    pthread_mutex_unlock(&topic->lock);
+    if (is_overrun && topic->writer.must_not_wait)
+        return error_set(error, WALRUS_E_WOULD_BLOCK, 0, "older entries must be packed or freed first");
+    if (is_overrun)
+        directory_space_note_overrun(topic->log);
+    *bytes = round_up(max_u64(min_u64(*bytes, most), least), BLOCK_ALIGNMENT);
+    return WALRUS_OK;
+}
+
 /* A place for the block, which may be shortened to `least` bytes. `enough` would hold the whole append. */
 static enum walrus_code find_space(struct walrus_topic *topic, uint64_t least, uint64_t enough, uint64_t spare_bytes,
                                    struct block *made, struct walrus_error *error)
@@ -360,7 +377,9 @@ enum walrus_code topic_block_create(struct walrus_topic *topic, uint64_t need, u
     /* An empty block is made so that others can go: no limit is in its way. */
     bool limited = need > 0 && !log->is_replica;
     enum walrus_code code = WALRUS_OK;
-    if (limited && log->options.topic_bytes_max > 0)
+    if (need > 0 && atomic_load(&log->names.budget_count) > 0)
+        code = keep_to_budgets(topic, need + overhead, &made->bytes, error);
+    if (code == WALRUS_OK && limited && log->options.topic_bytes_max > 0)
         code = keep_to_limit(topic, previous, max_u64(need, want) + overhead, &made->bytes, error);
     if (code == WALRUS_OK)
         code = find_space(topic, round_up(need + overhead, BLOCK_ALIGNMENT), round_up(want + overhead, BLOCK_ALIGNMENT),
@@ -369,6 +388,8 @@ enum walrus_code topic_block_create(struct walrus_topic *topic, uint64_t need, u
         free(made);
         return code;
     }
+    if (limited && !topic->writer.may_draw)
+        atomic_store(&log->room.refused_ns, 0);
     topic->writer.room_bytes -= min_u64(made->bytes, topic->writer.room_bytes);
 
     uint8_t own_header[BLOCK_HEADER_MAX];
@@ -450,6 +471,7 @@ enum walrus_code topic_block_attach(struct walrus_topic *topic, struct block *bl
     }
     topic->blocks.items[topic->blocks.count++] = block;
     topic_count_block_locked(topic, block, true);
+    directory_space_recount_locked(topic);
     if (topic->packing.waiting_bytes > 0)
         packer_note_topic(&topic->log->packer, topic);
     retention_note_growth_locked(topic);
@@ -479,6 +501,7 @@ void topic_begin_at(struct walrus_topic *topic, uint64_t sequence, uint64_t offs
     topic->blocks.count -= count;
     if (count > 0)
         memmove(topic->blocks.items, topic->blocks.items + count, topic->blocks.count * sizeof(struct block *));
+    directory_space_recount_locked(topic);
     gone = linger_take_locked(topic, gone, cause);
     topic->first.sequence = sequence;
     topic->first.offset = offset;

@@ -35,7 +35,7 @@ void topic_inherit(struct walrus_topic *topic, struct walrus_directory_settings 
         flusher_note_interval(&topic->log->flusher, settings.sync.interval_ms);
     pthread_mutex_lock(&topic->lock);
     topic->inherited = settings;
-    retention_note_growth_locked(topic);
+    retention_note_settings_locked(topic);
     pthread_mutex_unlock(&topic->lock);
 }
 
@@ -211,7 +211,7 @@ static enum walrus_code change_locked(struct walrus_topic *topic, const struct w
     if (begins_queue || (which & WALRUS_SET_RETENTION)) {
         topic->retention = (struct walrus_retention){record.retention_mode, record.retention_limit};
         topic->retention_bytes = record.retention_bytes;
-        retention_note_growth_locked(topic);
+        retention_note_settings_locked(topic);
     }
     pthread_mutex_unlock(&topic->lock);
     if (reframed) {

@@ -14,6 +14,7 @@
 #include "format/catalog_record.h"
 #include "format/name.h"
 #include "store/state/log_state.h"
+#include "store/topic/budget_table.h"
 #include "store/topic/former_names.h"
 #include "store/topic/table_node.h"
 #include "store/topic/topic_table.h"
@@ -35,6 +36,7 @@ enum walrus_code topic_table_init(struct topic_table *table, struct walrus_error
         table->nodes = NULL;
         return error_set(error, WALRUS_E_NO_MEMORY, 0, "names: out of memory");
     }
+    table->root = root;
     return WALRUS_OK;
 }
 
@@ -42,6 +44,13 @@ void topic_table_keep_unlinked(struct topic_table *table)
 {
     for (struct walrus_topic *topic = table->unlinked; topic; topic = topic->undo.next)
         topic_set_deleted(topic, false);
+}
+
+static void count_below(struct table_node *parent, struct walrus_topic *topic)
+{
+    pthread_mutex_lock(&topic->lock);
+    directory_space_enter_locked(topic, parent ? &parent->space : NULL);
+    pthread_mutex_unlock(&topic->lock);
 }
 
 void topic_table_fini(struct topic_table *table)
@@ -55,9 +64,14 @@ void topic_table_fini(struct topic_table *table)
         topic_release(topic);
     }
     struct table_node *node, *next;
+    for (node = table->nodes; node; node = node->hh.next) {
+        if (node->topic)
+            count_below(NULL, node->topic);
+    }
     HASH_ITER(hh, table->nodes, node, next)
     {
         HASH_DEL(table->nodes, node);
+        free(node->budget.notes);
         if (node->topic)
             topic_release(node->topic);
         free(node);
@@ -144,6 +158,7 @@ struct walrus_directory_settings table_settings_at(struct topic_table *table, co
         if (found.retention_directory == 0 && own->retention.mode != WALRUS_RETAIN_INHERIT) {
             found.retention = own->retention;
             found.retention_bytes = own->retention_bytes;
+            found.total_bytes = own->total_bytes;
             found.retention_directory = (uint32_t)strlen(node->name);
         }
     }
@@ -165,10 +180,12 @@ bool table_add(struct topic_table *table, struct table_node *parent, struct tabl
     if (node->topic && table->ids)
         (void)index_node(table, node);
     DL_APPEND(parent->children, node);
+    node->space.above = &parent->space;
     note_change(parent, node->topic ? node->topic->created_ns : node->created_ns);
     if (node->topic) {
         atomic_store(&node->topic->partition_of, parent->partitions != 0 ? parent->id : 0);
         topic_inherit(node->topic, table_settings_at(table, parent));
+        count_below(parent, node->topic);
         table->topic_count++;
     } else {
         table->namespace_count++;
@@ -189,6 +206,7 @@ void table_drop(struct topic_table *table, struct table_node *node)
         topic_release(node->topic);
     } else {
         table->namespace_count--;
+        budget_table_set_locked(table, node, 0);
     }
     free(node);
 }
@@ -222,7 +240,10 @@ void table_unreserve(struct topic_table *table, struct table_node *node)
 
 static void follow_new_place(struct topic_table *table, struct table_node *node)
 {
-    topic_inherit(node->topic, table_settings_at(table, table_parent(table, node)));
+    struct table_node *parent = table_parent(table, node);
+    node->space.above = &parent->space;
+    topic_inherit(node->topic, table_settings_at(table, parent));
+    count_below(parent, node->topic);
 }
 
 void table_move(struct topic_table *table, struct table_node *from, struct table_node *to, struct table_node *parent)
@@ -328,6 +349,7 @@ struct walrus_topic *topic_table_settle_name(struct topic_table *table, struct w
     node->topic = topic;
     node->id = topic->id;
     topic_inherit(topic, other->inherited);
+    count_below(table_parent(table, node), topic);
     return other;
 }
 
@@ -372,6 +394,7 @@ void table_record(const struct table_node *node, enum catalog_record_type type, 
         .retention_mode = (uint8_t)node->settings.retention.mode,
         .retention_limit = node->settings.retention.limit,
         .retention_bytes = node->settings.retention_bytes,
+        .total_bytes = node->settings.total_bytes,
         .named_ns = node->topic && type == CATALOG_TOPIC_CREATED ? node->topic->named_ns : 0,
     };
     if (node->topic)
@@ -393,6 +416,7 @@ struct catalog_record table_unlink_record(const struct walrus_topic *topic)
                                    .retention_mode = (uint8_t)topic->inherited.retention.mode,
                                    .retention_limit = topic->inherited.retention.limit,
                                    .retention_bytes = topic->inherited.retention_bytes,
+                                   .total_bytes = topic->inherited.total_bytes,
                                    .retention_directory = topic->inherited.retention_directory,
                                    .held = topic->undo.since_ns == UNDO_HELD_NS};
 }

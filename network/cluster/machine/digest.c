@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include <walrus/walrus_broker.h>
+#include <walrus/walrus_budget.h>
 #include <walrus/walrus_directories.h>
 #include <walrus/walrus_once.h>
 #include <walrus/walrus_replica.h>
@@ -69,6 +70,14 @@ static void add_extras(struct walk *walk, struct walrus_topic *topic, const stru
     walk->code = walrus_topic_get_extras(topic, &extras, walk->error);
     if (walk->code == WALRUS_OK)
         walk->sum += DIGEST_OF(digest_name(extras.annotation), info->id, extras.retention_bytes);
+}
+
+/* No level before 9 has one. */
+static int add_budget(const struct walrus_budget *budget, void *context)
+{
+    struct walk *walk = context;
+    walk->sum += DIGEST_OF(digest_name(budget->directory), budget->limit_bytes);
+    return 0;
 }
 
 /* No level before 5 has one. */
@@ -189,6 +198,8 @@ enum walrus_code digest_log(struct walrus_log *log, _Atomic uint64_t *progress, 
         code = walrus_group_list(log, add_group, &walk, error);
     if (code == WALRUS_OK && walk.code == WALRUS_OK)
         code = walrus_list(log, "", add_partitions, &(struct namespace_walk){&walk, ""}, error);
+    if (code == WALRUS_OK && walk.code == WALRUS_OK)
+        code = walrus_budget_list(log, add_budget, &walk, error);
     uint64_t of_broker = 0;
     if (code == WALRUS_OK && walk.code == WALRUS_OK)
         code = walrus_broker_digest(log, &of_broker, error);

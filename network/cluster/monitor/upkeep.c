@@ -22,7 +22,7 @@ bool upkeep_is_retention_due(const struct replica *replica, uint64_t last_ms, ui
 {
     uint64_t waited_ms = now_ms - last_ms;
     const struct space *space = &replica->space;
-    const bool is_short = space->room_bytes < space->reserve_bytes ||
+    const bool is_short = space->room_bytes < space->reserve_bytes || space->exceeds_budget ||
                           (space->disk_bytes != 0 && space->least_room_bytes < WALRUS_LOW_ROOM_BYTES);
     return waited_ms >= replica->config.retention_interval_ms || (is_short && waited_ms >= FULL_RETENTION_INTERVAL_MS);
 }

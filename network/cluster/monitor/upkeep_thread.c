@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include <walrus/walrus_budget.h>
 #include <walrus/walrus_replica.h>
 #include <walrus/walrus_retention.h>
 
@@ -115,6 +116,20 @@ static void look_for_undo(struct service *service, bool lacks_room)
         space_note_undo();
 }
 
+static void look_at_budgets(struct replica *replica)
+{
+    constexpr uint64_t LEAST_ROOM_BYTES = 4 << 20;
+    struct service *service = replica->service;
+    const bool lacks_room = replica->space.disk_bytes != 0 && replica->space.room_bytes < LEAST_ROOM_BYTES;
+    points_use_log(service->points);
+    const enum walrus_budget_need need =
+        service->log != NULL ? walrus_replica_check_budgets(service->log, lacks_room) : WALRUS_HAS_NO_BUDGET;
+    points_leave_log(service->points);
+    replica->space.exceeds_budget = need == WALRUS_BUDGET_IS_DUE;
+    if (need != WALRUS_HAS_NO_BUDGET && space_is_low(replica))
+        space_note_undo();
+}
+
 static struct upkeep_event carry_out(struct replica *replica, const struct upkeep_action *action)
 {
     struct service *service = replica->service;
@@ -124,6 +139,7 @@ static struct upkeep_event carry_out(struct replica *replica, const struct upkee
     case UPKEEP_WAIT:
         if (space_is_low(replica))
             look_for_undo(service, replica->space.least_room_bytes < WALRUS_LOW_ROOM_BYTES);
+        look_at_budgets(replica);
         (void)replica_wait(replica, action->wait_ms);
         break;
     case UPKEEP_SEND:

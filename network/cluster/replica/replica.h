@@ -69,6 +69,7 @@ struct space {
     _Atomic uint64_t own_room_bytes;   /* free beyond the reserve */
     _Atomic uint64_t room_bytes;       /* that a majority has too */
     _Atomic uint64_t least_room_bytes; /* of this node and the voters that answer */
+    atomic_bool exceeds_budget;        /* of the log or a directory, so retention should run soon */
     _Atomic uint64_t refusing_ms;      /* since when appends find no room; 0: the last one did */
     atomic_bool is_starved;            /* the Raft log has no space, and the leader's log goes on */
     atomic_bool delays_truncation;     /* for lack of space, and nothing was committed since */

@@ -40,7 +40,7 @@ void space_release_segment(struct replica *replica);
 /* Whether this node's disk is so full, or that of another, that freed blocks should come back without delay. */
 bool space_is_low(const struct replica *replica);
 
-/* A replica of this node keeps data for undo, which its leader frees if appends need the room. */
+/* A replica of this node keeps data for undo or under a budget, which its leader frees if appends need the room. */
 void space_note_undo(void);
 
 /* For replicated_config.check_space. WALRUS_E_WOULD_BLOCK while undo is expected to make room. */

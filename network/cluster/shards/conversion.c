@@ -410,12 +410,26 @@ static enum walrus_code check_members(struct cluster_node *node, struct walrus_e
     return WALRUS_OK;
 }
 
+static enum walrus_code check_no_total(struct replica *first, struct walrus_error *error)
+{
+    struct service_space space;
+    const enum walrus_code code = service_space_info(first->service, &space, error);
+    if (code != WALRUS_OK || space.budget_bytes == 0)
+        return code;
+    return service_fail(
+        error, WALRUS_E_INVALID, EINVAL,
+        "a cluster with shards cannot have a total for the whole log; take total:SIZE out of the option "
+        "retention, and set it on directories");
+}
+
 static enum walrus_code begin_locked(struct cluster_node *node, struct wish *wish, struct walrus_error *error)
 {
     struct cluster_config config;
     enum walrus_code code = replicated_command(wish->first->service, COMMAND_BARRIER, NULL, 0, error);
     if (code == WALRUS_OK && wish->first->machine.fence.floor == 0)
         code = check_members(node, error);
+    if (code == WALRUS_OK && wish->first->machine.fence.floor == 0)
+        code = check_no_total(wish->first, error);
     /* A conversion that is under way goes on, unless its directory has no majority. */
     if (code == WALRUS_OK && node->directory != NULL &&
         node->directory->group_id == wish->first->machine.fence.directory_id) {

@@ -178,6 +178,10 @@ static enum walrus_code change_everywhere(struct router *router, struct mutation
 
 enum walrus_code settings_change(struct router *router, const struct mutation *mutation, struct walrus_error *error)
 {
+    if (mutation_get_total(mutation) != 0)
+        return service_fail(error, WALRUS_E_INVALID, EINVAL,
+                            "a cluster with shards cannot have a total for the whole log, because no node has all "
+                            "topics; set it on directories");
     struct walrus_group_info group = {0};
     bool names_group = mutation->name != NULL && mutation->kind != MUTATION_SET_ATTRIBUTES;
     enum walrus_code code = names_group ? find_temporary(router, mutation->name, &group, error) : WALRUS_E_NOT_FOUND;

@@ -27,6 +27,7 @@ foreach each : [
   ['setting_up.py', 'founding', ['Founding'], 'programs'],
   ['surroundings.py', 'looking', ['Looking'], 'programs'],
   ['surroundings.py', 'space', ['Space'], 'programs'],
+  ['totals.py', 'totals', [], 'plain'],
   ['full_node.py', 'full node', [], 'plain'],
   ['surroundings.py', 'outages', ['Outages'], 'plain'],
   ['surroundings.py', 'clocks', ['Clocks'], 'plain'],

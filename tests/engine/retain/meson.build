@@ -10,6 +10,7 @@ on_backends += {
   'undo': [files('test_undo.c'), ['unit', 'threads']],
 }
 on_memory += {
+  'budget': files('test_budget.c'),
   'quota': files('test_quota.c'),
   'room_order': files('test_room_order.c'),
   'split_crash': files('test_split_crash.c'),

@@ -23,6 +23,12 @@ if with_network
     'three fills, with Kafka': [[files('three_fills.sh'), 'kafka'], ['programs', 'long']],
   }
 endif
+if with_network
+  foreach name, case : {'': ['Options', 'programs'], ' on a small disk': ['SmallDisk', ['programs', 'long']]}
+    test('mount totals' + name, python, args: ['-B', files('totals.py'), case[0]], env: fs_environment,
+      depends: [walrusfs, walrus_tool], suite: case[1], timeout: 300)
+  endforeach
+endif
 uring_cat = executable('uring_cat', 'uring_cat.c', dependencies: uring)
 test('mount page cache', python, args: ['-B', files('page_cache.py')], depends: [walrusfs, walrus_tool, uring_cat],
   env: {'WALRUSFS': walrusfs.full_path(), 'WALRUS': walrus_tool.full_path(), 'URING_CAT': uring_cat.full_path()},

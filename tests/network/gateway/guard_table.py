@@ -202,6 +202,7 @@ GUARDED = [
     Guard("REPEATS", "read", CREDENTIAL, name=GROUP),
     Guard("TOPIC_LOCATE", "read", CREDENTIAL, start=lambda scene: scene.topic_ids[scene.topic_name]),
     Guard("DELETED", "read", CREDENTIAL),
+    Guard("BUDGETS", "read", CREDENTIAL),
     Guard("RELEASE_MEMORY", "read", CREDENTIAL),
     Guard("GROUP_LIST", "read", EVERY_USER),
     Guard("SPACE", "read", EVERY_USER),
