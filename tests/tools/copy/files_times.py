@@ -2,7 +2,7 @@
 """The lines that `copy --files` copies have the times that they state, and each search by time finds exactly them.
 
 files_times.py          the rules, and random ranges of a generated log
-files_times.py --long   random ranges of each log in WALRUS_TEST_DATA too, in more zones, and a copy that is killed
+files_times.py --long   random ranges of each log in WALRUS_TEST_DATA too, in more zones; kills; a new node
 files_times.py --mixed  with the programs of the last release
 """
 # flake8: noqa: E402
@@ -231,7 +231,7 @@ def running(*words, program=WALRUS, **options):
 
 
 @contextlib.contextmanager
-def served(folder, program=WALRUS, *options):
+def served(folder, program=WALRUS, *options, **streams):
     port = reserve_port()
     if not os.path.exists("key"):
         walrus("cluster", "key", "key", program=program)
@@ -240,7 +240,7 @@ def served(folder, program=WALRUS, *options):
                                          "read,write,admin", program=program)) + b"\n")
     os.environ["WALRUS_CREDENTIAL"] = os.path.abspath("credential")
     hub = f"walrus://127.0.0.1:{port}"
-    with running("serve", "-D", folder, "--cluster-key", "key", "--port", port, *options, program=program):
+    with running("serve", "-D", folder, "--cluster-key", "key", "--port", port, *options, program=program, **streams):
         wait_until(lambda: subprocess.call([program, "-D", hub, "topic", "ls"], stderr=subprocess.DEVNULL,
                                            stdout=subprocess.DEVNULL) == 0, "the hub answers")
         yield hub
@@ -248,7 +248,7 @@ def served(folder, program=WALRUS, *options):
 
 def has_lines(hub, topic, count):
     done = subprocess.run([WALRUS, "-D", hub, "cat", topic], capture_output=True, check=False)
-    return done.stdout.count(b"\n") == count
+    return done.returncode == 0 and done.stdout.count(b"\n") == count
 
 
 def followers(hub):
@@ -316,6 +316,10 @@ def times_travel():
         check_backlogs(hub, times, lines)
         walrus("-D", hub, "copy", "--to", "second", "two")
         followers(hub)
+        walrus("-D", hub, "topic", "config", "two/b.log", "retention=age:30d")
+        walrus("-D", hub, "topic", "config", "two/a.log", "retention=age:1s")
+        wait_until(lambda: has_lines(hub, "two/a.log", 0), "the age limit has freed the other topic")
+        same("old lines under an age limit", walrus("-D", hub, "cat", "two/b.log"), lines[1::2])
     walrus("-D", "second", "compress")
     walrus("-D", "second", "backup", "saved")
     for log in "second", "saved":
@@ -339,6 +343,22 @@ def kills_change_no_time():
     copy("killed", "big.log")
     same("after kills", list(map(int, walrus("-D", "killed", "cat", "-f", "%T\n", "big.log"))),
          [each // 10**6 for each in times])
+
+
+def a_new_node_gets_the_times():
+    """The Raft log is too short for it, so it merges an image."""
+    port = reserve_port()
+    first = "--node-id", 1, "--raft-port", port, "--raft-log-bytes", "1M"
+    with served("node1", WALRUS, *first) as hub:
+        times, lines = two_backlogs(hub)
+        copy(hub, "big.log")
+        walrus("-D", hub, "compress")
+    with served("node1", WALRUS, *first), open("said", "wb") as said, \
+            served("node2", WALRUS, "--node-id", 2, "--raft-port", reserve_port(), "--join", f"127.0.0.1:{port}",
+                   stderr=said):
+        wait_until(lambda: has_lines("node2", "big.log", 600000), "the new node has the lines")
+        check_backlogs("node2", times, lines)
+    expect(b"catching up" in pathlib.Path("said").read_bytes(), "the new node has merged no image")
 
 
 def mixed_versions(released):
@@ -401,6 +421,7 @@ def main(mode):
     random_ranges(mode == "--long")
     if mode == "--long":
         kills_change_no_time()
+        a_new_node_gets_the_times()
         return
     lines_without_a_time()
     impossible_times()

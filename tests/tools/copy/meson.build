@@ -9,7 +9,7 @@ if with_network
     depends: walrus_tool, suite: ['programs', 'long'], timeout: 1200)
   test('tools copy files times', python, args: files('files_times.py'), env: tool_environment, depends: walrus_tool,
     suite: 'programs', timeout: 300)
-  foreach mode : ['long', 'mixed']
+  foreach mode : have_cluster ? ['long', 'mixed'] : []
     test('tools copy files times, ' + mode, python, args: [files('files_times.py'), '--' + mode], env: tool_environment,
       depends: walrus_tool, suite: ['programs', 'long'], timeout: 1200)
   endforeach
