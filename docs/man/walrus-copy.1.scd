@@ -88,8 +88,9 @@ copy for good. A user who has only the mount gets no such group.
 A log without a daemon is opened twice a second. Other commands wait for it meanwhile, so mount or serve a log that has writers.
 
 The target has a hidden topic for each source, _DIRECTORY/copy:source.record_, or without *--into* _copy:HOST.record_. Its last entry
-says when the source was last heard from: a follower adds one every ten seconds, and a single run with *--into* adds one. Remove
-the topic when you retire a source. It also remembers the first start, and which archives are dealt with. Leave the hidden
+says when the source was last heard from: a follower adds one every ten seconds, and a single run with *--into* adds one. A follower
+that meets another copy there also reports to _copy:source+ARGUMENT.record_, named after its first argument. Remove these topics
+when you retire a source or a copy. The first also remembers the first start, and which archives are dealt with. Leave the hidden
 topics _copy:ledger.\*.record_ alone while the copy is in use, because they hold a part of the ledger.
 
 # ROTATION

@@ -146,12 +146,13 @@ function problemsOfDaemon({health, nodes, log, program, is_remote: isRemote}) {
   return list;
 }
 
-function problemOfTopic({topic, trouble, reason, command}) {
-  return problem(trouble, TONES[trouble], [name(topic)], `${reason}.`, command);
+function problemOfTopic({topic, source, trouble, reason, command}) {
+  return problem(trouble, TONES[trouble], [name(source ?? topic)], `${reason}.`, command);
 }
 
 function problemOfQueue(queue) {
-  const subject = [name(queue.topic), ' · ', name(queue.group), ':'];
+  const topics = queue.topics > 1 ? `${queue.topics.toLocaleString()} topics` : name(queue.topic);
+  const subject = queue.is_queue ? [topics, ':'] : [topics, ' · ', name(queue.group), ':'];
   if (queue.damaged) return problem('damaged', 'bad', subject, 'Its position is lost.', queue.command);
   const lag = queue.lag > 0 ? ` Lag: ${count(queue.lag)}, oldest ${duration(queue.lag_ns / 1e6)}.` : '';
   return problem(queue.condition, TONES[queue.condition], subject, sentence(queue.reason) + lag, queue.command);
@@ -219,12 +220,18 @@ function showTotals({taken_ms: time, topics, queues, disk, complete}) {
   $('#disk meter').value = disk.log_bytes / Math.max(disk.log_bytes + disk.free_bytes, 1);
 }
 
+function jobProgress({partition, sequence, percent}) {
+  const bar = Object.assign(element('progress', ''), {max: 100, value: percent});
+  return element('small', 'job', `job ${partition === null ? '' : `${partition}/`}${sequence} `, bar, ` ${percent}%`);
+}
+
 function queueRow(queue, time) {
   const key = JSON.stringify([queue.topic, queue.group]);
   return keyed('tr', key,
-      cell(name(queue.topic), ' ', element('small', '', name(queue.group))),
+      cell(name(queue.topic), ' ', element('small', '', queue.is_queue ? 'queue' : name(queue.group))),
       cell(badge(queue.condition, TONES[queue.condition]),
-          element('small', 'reason', queue.condition === 'limited' ? sentence(queue.reason) : '')),
+          element('small', 'reason', queue.condition === 'limited' ? sentence(queue.reason) : ''),
+          ...queue.jobs.map(jobProgress)),
       wideNumber(['Kafka', 'copy'].includes(queue.kind) ? queue.kind : `${queue.busy_workers} of ${queue.workers}`),
       number(count(queue.lag)),
       element('td', 'wide', chart(track(`lag ${key}`, time, queue.lag, false))),
@@ -236,8 +243,9 @@ function queueRow(queue, time) {
 
 function topicRow(topic, time) {
   const rates = track(`in ${topic.topic}`, time, topic.appended, true);
+  const marks = [topic.is_queue && 'queue', topic.partitions > 0 && `${topic.partitions} partitions`].filter(Boolean);
   return keyed('tr', topic.topic,
-      cell(name(topic.topic), ' ', element('small', '', topic.partitions > 0 ? `${topic.partitions} partitions` : '')),
+      cell(name(topic.topic), ' ', element('small', '', marks.join(', '))),
       number(count(rates.at(-1))),
       element('td', 'wide', chart(rates)),
       number(count(topic.entries)),
@@ -255,7 +263,8 @@ function nodeRow(node) {
 
 // The logs and machines that copy into this log.
 function showSources({count: all, rows}) {
-  const row = ({source, age_ms: age}) => keyed('tr', source, cell(name(source)), number(`${duration(age)} ago`));
+  const row = ({source, is_silent: isSilent, age_ms: age}) => keyed('tr', source,
+      cell(name(source), ' ', isSilent ? badge('silent', TONES.silent) : ''), number(`${duration(age)} ago`));
   rows.sort((a, b) => a.source.localeCompare(b.source, 'en', {numeric: true}));
   $('#sources').hidden = all === 0;
   updateList($('#sources tbody'), rows.map(row));

@@ -4,11 +4,13 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "fs/status/status_queues.h"
 #include "service/base/array.h"
 #include "service/base/clock.h"
 #include "service/base/escape.h"
 #include "service/base/own_topic.h"
 #include "service/core/budgets.h"
+#include "service/core/copy.h"
 #include "service/report/unused_groups.h"
 
 #define ROWS_MAX 100U
@@ -26,16 +28,9 @@ struct topic_row {
     uint64_t disk_bytes;
     uint64_t lag;
     uint64_t appended_ns;
+    bool is_queue;
     bool is_unread; /* it has entries and no group, so it may be meant for a group that has never had a worker */
     struct topic_troubles troubles;
-};
-
-struct queue_row {
-    const char *topic;
-    uint64_t consumed;
-    struct group_report group;
-    char *rotation_of; /* only for a failing pipe */
-    bool shares_note;  /* with another queue of that pipe */
 };
 
 struct status_report {
@@ -64,7 +59,7 @@ static bool is_unread(const char *name, const struct topic_report *topic)
         is_own_topic(name) || (topic->info.settings.framing == WALRUS_FRAMING_WRITE && strstr(name, ".state") != NULL);
 
     return topic->group_count == 0 && topic->info.next_sequence > topic->info.first_sequence && !is_helper &&
-           !topic->troubles.has[TROUBLE_DEAD_LETTERS] && topic->troubles.heard_ns == 0;
+           !topic->troubles.has[TROUBLE_DEAD_LETTERS] && !topic->troubles.is_rotation && topic->troubles.heard_ns == 0;
 }
 
 static int add_topic(const char *name, struct topic_report *topic, void *context)
@@ -86,6 +81,7 @@ static int add_topic(const char *name, struct topic_report *topic, void *context
                                                                .disk_bytes = info->block_bytes,
                                                                .lag = last != NULL ? last->cursor.lag_entries : 0,
                                                                .appended_ns = info->appended_ns,
+                                                               .is_queue = info->is_queue,
                                                                .is_unread = is_unread(name, topic),
                                                                .troubles = topic->troubles};
     for (size_t i = 0; i < topic->group_count; i++) {
@@ -110,57 +106,6 @@ static int compare_topics(const void *a, const void *b)
 
     order = order != 0 ? order : descending(left->appended_ns, right->appended_ns);
     return order != 0 ? order : strcmp(left->name, right->name);
-}
-
-/* A queue that a worker has given up on comes before one that somebody has paused. */
-static uint64_t urgency_of(const struct group_report *group)
-{
-    static const uint8_t ranks[QUEUE_CONDITION_COUNT] = {
-        [QUEUE_WAITING] = 1, [QUEUE_WORKING] = 2,    [QUEUE_LIMITED] = 3, [QUEUE_PAUSED] = 4,
-        [QUEUE_BEHIND] = 5,  [QUEUE_NO_WORKERS] = 6, [QUEUE_FAILING] = 7, [QUEUE_STUCK] = 8};
-
-    return ranks[group->condition];
-}
-
-static int compare_queues(const void *a, const void *b)
-{
-    const struct queue_row *left = a;
-    const struct queue_row *right = b;
-    int order = descending(urgency_of(&left->group), urgency_of(&right->group));
-
-    order = order != 0 ? order : descending(left->group.cursor.lag_entries, right->group.cursor.lag_entries);
-    order = order != 0 ? order : strcmp(left->topic, right->topic);
-    return order != 0 ? order : strcmp(left->group.name, right->group.name);
-}
-
-static bool is_of_same_failed_pipe(const struct queue_row *rotation, const struct queue_row *other)
-{
-    return other->group.condition == QUEUE_FAILING && strcmp(other->group.name, rotation->group.name) == 0 &&
-           strcmp(other->rotation_of != nullptr ? other->rotation_of : other->topic, rotation->rotation_of) == 0;
-}
-
-/* A failed pipe gets one note for its input and the rotations of it. That is the input's, if lines wait there. */
-static void join_notes_of_rotations(struct status_report *report, struct service *log)
-{
-    char base[WALRUS_NAME_MAX + 1];
-
-    for (size_t i = 0; i < report->queue_count; i++) {
-        struct queue_row *queue = &report->queues[i];
-        const bool may_be_pipe = queue->group.is_serial || strncmp(queue->group.name, "pipe:", strlen("pipe:")) == 0;
-
-        if (queue->group.condition == QUEUE_FAILING && may_be_pipe &&
-            topic_is_rotation(log, READ_NO_WAIT, queue->topic, base)) {
-            queue->rotation_of = strdup(base);
-        }
-    }
-    for (size_t i = 0; i < report->queue_count; i++) {
-        struct queue_row *queue = &report->queues[i];
-
-        for (size_t j = 0; queue->rotation_of != nullptr && !queue->shares_note && j < report->queue_count; j++) {
-            queue->shares_note =
-                j != i && !report->queues[j].shares_note && is_of_same_failed_pipe(queue, &report->queues[j]);
-        }
-    }
 }
 
 static bool is_partial(enum walrus_code code, const struct walrus_error *error)
@@ -196,10 +141,7 @@ struct status_report *status_report_read(struct service *log, const atomic_bool 
     unused_groups_end(&report->unused, log);
     budgets_read(log, READ_NO_WAIT, &report->budgets);
     qsort(report->topics, report->topic_count, sizeof *report->topics, compare_topics);
-    if (report->queue_count > 0) {
-        qsort(report->queues, report->queue_count, sizeof *report->queues, compare_queues);
-    }
-    join_notes_of_rotations(report, log);
+    status_queues_complete(log, report->queues, report->queue_count);
     report->taken_ms = monotonic_ms();
     return report;
 }
@@ -211,70 +153,34 @@ void status_report_free(struct status_report *report)
         budgets_free(&report->budgets);
         topic_names_free(&report->names);
         free(report->topics);
-        for (size_t i = 0; i < report->queue_count; i++) {
-            free(report->queues[i].rotation_of);
-        }
-        free(report->queues);
+        status_queues_free(report->queues, report->queue_count);
         free(report);
     }
 }
 
 /* ---- JSON ---- */
 
-/* Frees the text. */
-static json_t *json_of_buffer(struct buffer *text)
-{
-    buffer_append(text, "", 1);
-    json_t *value = text->failed ? NULL : json_name(text->chars);
-    buffer_free(text);
-    return value;
-}
-
 static json_t *topic_json(const struct topic_row *topic)
 {
-    return json_pack("{s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "topic", json_name(topic->name), "partitions",
-                     json_u64(topic->partitions), "groups", json_u64(topic->group_count), "appended",
-                     json_u64(topic->appended), "entries", json_u64(topic->entries), "disk_bytes",
-                     json_u64(topic->disk_bytes), "lag", json_u64(topic->lag));
+    return json_pack("{s:o, s:b, s:o, s:o, s:o, s:o, s:o, s:o}", "topic", json_name(topic->name), "is_queue",
+                     (int)topic->is_queue, "partitions", json_u64(topic->partitions), "groups",
+                     json_u64(topic->group_count), "appended", json_u64(topic->appended), "entries",
+                     json_u64(topic->entries), "disk_bytes", json_u64(topic->disk_bytes), "lag", json_u64(topic->lag));
 }
 
 static json_t *trouble_json(const struct topic_row *topic, enum topic_trouble trouble, const char *program)
 {
     struct buffer reason = {0};
     struct buffer command = {0};
+    char source[WALRUS_NAME_MAX + 1];
 
     topic_trouble_explain(&reason, trouble, &topic->troubles);
     buffer_printf(&command, "%s", program);
     topic_trouble_advise(&command, trouble, &topic->troubles, topic->name);
-    return json_pack("{s:o, s:s, s:o, s:o}", "topic", json_name(topic->name), "trouble", topic_trouble_name(trouble),
-                     "reason", json_of_buffer(&reason), "command", json_of_buffer(&command));
-}
-
-static json_t *queue_json(const struct queue_row *queue, const char *program)
-{
-    static const char *const kinds[] = {
-        [QUEUE_OF_WORKERS] = "workers", [QUEUE_OF_KAFKA] = "Kafka", [QUEUE_OF_PIPE] = "pipe", [QUEUE_OF_COPY] = "copy"};
-    const struct group_report *group = &queue->group;
-    struct service_cursor_report cursor = group_report_as_cursor(group);
-    struct buffer reason = {0};
-    struct buffer command = {0};
-    struct figures figures;
-
-    cursor.topic = queue->topic;
-    queue_explain(&reason, group->condition, &cursor);
-    if (group->cursor.damaged) {
-        buffer_printf(&command, "%s group describe", program);
-        advice_add_operand(&command, group->name);
-    } else if (queue_needs_attention(group->condition)) {
-        buffer_printf(&command, "%s", program);
-        queue_advise(&command, group->condition, &cursor);
-    }
-    figures_from_queue(&figures, &cursor, group->condition);
-    return json_with_figures(json_pack("{s:o, s:o, s:o, s:o, s:s, s:o, s:o}", "topic", json_name(queue->topic), "group",
-                                       json_name(group->name), "consumed", json_u64(queue->consumed), "jumps",
-                                       json_u64(group_report_jumps(group)), "kind", kinds[queue_kind_of(&cursor)],
-                                       "reason", json_of_buffer(&reason), "command", json_of_buffer(&command)),
-                             &figures);
+    return json_pack("{s:o, s:o, s:s, s:o, s:o}", "topic", json_name(topic->name), "source",
+                     trouble == TROUBLE_SILENT ? json_name(source_of_record(topic->name, source)) : json_null(),
+                     "trouble", topic_trouble_name(trouble), "reason", json_of_buffer(&reason), "command",
+                     json_of_buffer(&command));
 }
 
 /* ---- searching ---- */
@@ -410,6 +316,22 @@ static const struct topic_row *find_awaiting_topic(const struct status_report *r
     return counts[counts[true] > 0] == 1 ? last[counts[true] > 0] : NULL;
 }
 
+/* If all copies of a source are silent, the note of the source stands for them. Silent topics are sorted together. */
+static bool is_of_silent_source(const struct status_report *report, const struct topic_row *copy)
+{
+    const struct topic_row *other = copy;
+
+    while (other > report->topics && other[-1].troubles.has[TROUBLE_SILENT]) {
+        other--;
+    }
+    for (; other < report->topics + report->topic_count && other->troubles.has[TROUBLE_SILENT]; other++) {
+        if (copy_record_is_part_of(copy->name, other->name)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static json_t *topics_json(const struct status_report *report, const struct status_query *query)
 {
     const struct topic_row *in_note_of_group = find_awaiting_topic(report);
@@ -426,8 +348,11 @@ static json_t *topics_json(const struct status_report *report, const struct stat
             json_array_append_new(place, topic_json(topic));
         }
         for (enum topic_trouble trouble = 0; trouble < TROUBLE_COUNT; trouble++) {
-            if (topic->troubles.has[trouble] && (trouble != TROUBLE_NO_WORKER || topic != in_note_of_group) &&
-                has_room(&troubled)) {
+            if (!topic->troubles.has[trouble] || (trouble == TROUBLE_NO_WORKER && topic == in_note_of_group) ||
+                (trouble == TROUBLE_SILENT && is_of_silent_source(report, topic))) {
+                continue;
+            }
+            if (has_room(&troubled)) {
                 json_array_append_new(troubled.rows, trouble_json(topic, trouble, query->program));
             }
         }
@@ -447,7 +372,8 @@ static json_t *sources_json(const struct status_report *report, const struct sta
 
         if (heard_ns != 0 && match_of(source_of_record(topic->name, source), query) != MATCH_NONE &&
             has_room(&sources)) {
-            json_array_append_new(sources.rows, json_pack("{s:o, s:o}", "source", json_name(source), "age_ms",
+            json_array_append_new(sources.rows, json_pack("{s:o, s:b, s:o}", "source", json_name(source), "is_silent",
+                                                          (int)topic->troubles.has[TROUBLE_SILENT], "age_ms",
                                                           json_u64((now_ns - MIN(heard_ns, now_ns)) / 1'000'000)));
         }
     }
@@ -472,11 +398,10 @@ static json_t *queues_json(const struct status_report *report, const struct stat
         jumps += 1 + group_report_jumps(&queue->group); /* a new queue also makes the sum jump */
         lag += queue->group.cursor.lag_entries;
         if (place != NULL) {
-            json_array_append_new(place, queue_json(queue, query->program));
+            json_array_append_new(place, status_queue_json(queue, query->program));
         }
-        if ((queue->group.cursor.damaged || (queue_needs_attention(queue->group.condition) && !queue->shares_note)) &&
-            has_room(&troubled)) {
-            json_array_append_new(troubled.rows, queue_json(queue, query->program));
+        if (queue->note.is_shown && has_room(&troubled)) {
+            json_array_append_new(troubled.rows, status_queue_note_json(queue, query->program));
         }
     }
     return json_pack("{s:o, s:o, s:o, s:o, s:o, s:o}", "count", json_u64(report->queue_count), "consumed",

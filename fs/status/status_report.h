@@ -2,6 +2,7 @@
  * status_report.h - what the status page shows of all topics and queues, at one moment.
  *
  * The port has no authentication, so the report has names and numbers, but no text that a job or a worker has written.
+ * Of a job's progress, it has only the percentage.
  */
 #ifndef WALRUSFS_STATUS_REPORT_H
 #define WALRUSFS_STATUS_REPORT_H

@@ -142,26 +142,30 @@ enum walrus_code service_copy_append(struct service_topic *topic, uint64_t versi
 
 /* ---- how a copy is ---- */
 
-static const char *const state_words[COPIER_STATE_COUNT] = {[COPIER_FAILS] = "fails ",
+static const char *const state_words[COPIER_STATE_COUNT] = {[COPIER_RUNS] = "runs ",
+                                                            [COPIER_FAILS] = "fails ",
                                                             [COPIER_CONFLICT] = "conflict ",
                                                             [COPIER_UNREACHABLE] = "unreachable ",
                                                             [COPIER_STOPPED] = "stopped "};
 
 const char *copier_state_write(enum copier_state state, char text[COPIER_STATE_TEXT_BYTES])
 {
-    if (state == COPIER_RUNS)
-        return "";
     (void)snprintf(text, COPIER_STATE_TEXT_BYTES, "%s%" PRIu64, state_words[state], realtime_ns());
     return text;
+}
+
+uint64_t copier_state_time_ns(const char *text)
+{
+    const char *space = strchr(text, ' ');
+
+    return space != nullptr ? strtoull(space + 1, nullptr, 10) : 0;
 }
 
 enum copier_state copier_state_read(const char *text)
 {
     for (enum copier_state state = COPIER_RUNS + 1; state < COPIER_STATE_COUNT; state++) {
-        const size_t bytes = strlen(state_words[state]);
-
-        if (strncmp(text, state_words[state], bytes) == 0)
-            return strtoull(text + bytes, nullptr, 10) > realtime_ns() - COPIER_STATE_NS ? state : COPIER_STOPPED;
+        if (strncmp(text, state_words[state], strlen(state_words[state])) == 0)
+            return copier_state_time_ns(text) > realtime_ns() - COPIER_STATE_NS ? state : COPIER_STOPPED;
     }
     return COPIER_RUNS;
 }
@@ -174,7 +178,23 @@ bool copy_is_record(const char *name)
            strncmp(basename(name), COPY_RECORD_PREFIX, strlen(COPY_RECORD_PREFIX)) == 0;
 }
 
+bool copy_record_is_part_of(const char *part, const char *whole)
+{
+    const size_t stem_bytes = strlen(whole) - strlen(COPY_RECORD_SUFFIX);
+
+    return strncmp(part, whole, stem_bytes) == 0 && part[stem_bytes] == COPY_RECORD_PART;
+}
+
 /* ---- the log ---- */
+
+bool copy_ends_with_single_run(struct walrus_topic *topic, const struct walrus_topic_info *info)
+{
+    struct walrus_position last;
+
+    return info->next_sequence > 0 && copy_is_record(walrus_topic_name(topic)) &&
+           walrus_seek_sequence(topic, info->next_sequence - 1, &last, nullptr) == WALRUS_OK &&
+           last.offset == info->next_offset;
+}
 
 static enum walrus_code refuse(const struct mutation *copy)
 {

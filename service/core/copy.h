@@ -70,19 +70,33 @@ enum copier_state : uint8_t {
 constexpr size_t COPIER_STATE_TEXT_BYTES = sizeof "unreachable 18446744073709551615";
 constexpr uint64_t COPIER_STATE_NS = 45'000'000'000;
 
-/* Returns `text`, which has the present time, or is "" for COPIER_RUNS. */
+/* Returns `text`, which has the present time. */
 const char *copier_state_write(enum copier_state state, char text[COPIER_STATE_TEXT_BYTES]);
+
+/* When the text was written, or 0. */
+uint64_t copier_state_time_ns(const char *text);
 
 /* An old text means that the copy has stopped. */
 enum copier_state copier_state_read(const char *text);
 
-/* A target has a topic for each source, to which the copy appends every ten seconds: DIRECTORY/copy:NAME.record. */
+/*
+ * A target has a topic for each source, to which the copy appends every ten seconds: DIRECTORY/copy:NAME.record. If
+ * several copies share it, each also appends to a part of its own, DIRECTORY/copy:NAME+ARGUMENT.record.
+ */
 #define COPY_RECORD_PREFIX "copy:"
 #define COPY_RECORD_SUFFIX ".record"
 
+constexpr char COPY_RECORD_PART = '+';
+
 bool copy_is_record(const char *name);
 
+/* Both are names of records. */
+bool copy_record_is_part_of(const char *part, const char *whole);
+
 /* ---- for the log ---- */
+
+/* True for a record whose last entry is empty. A single run appends such a one, and promises no other. */
+bool copy_ends_with_single_run(struct walrus_topic *topic, const struct walrus_topic_info *info);
 
 /* How many entries and bytes the mutation would store, at most. */
 void copy_measure(const struct mutation *copy, uint64_t *entry_count, uint64_t *bytes);

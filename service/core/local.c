@@ -23,6 +23,7 @@
 #include "service/base/clock.h"
 #include "service/base/disk_space.h"
 #include "service/core/compression.h"
+#include "service/core/copy.h"
 #include "service/core/excerpts.h"
 #include "service/core/outcomes.h"
 #include "service/core/frames.h"
@@ -534,7 +535,7 @@ static int pass_report(const void *row, void *context)
 }
 
 /* Completes a report that has its info. */
-static void describe_topic(struct walrus_topic *topic, struct service_topic_report *report)
+static void describe_topic(struct walrus_log *log, struct walrus_topic *topic, struct service_topic_report *report)
 {
     const uint32_t unique_ms = report->info.unique_ms;
     report->space = report->info.space;
@@ -543,6 +544,8 @@ static void describe_topic(struct walrus_topic *topic, struct service_topic_repo
     report->refusal_errno = refusals_errno(report->info.id);
     report->waiting_letters = waiting_letters(topic, &report->info);
     report->awaits_worker = waiting_for_first_worker(topic, &report->info);
+    report->is_rotation = report->awaits_worker && waiting_is_rotation(log, topic);
+    report->ends_with_single_run = copy_ends_with_single_run(topic, &report->info);
 }
 
 static enum walrus_code topic_reports(struct service *service, char *const *names, size_t count,
@@ -559,7 +562,7 @@ static enum walrus_code topic_reports(struct service *service, char *const *name
             continue;
         code = walrus_topic_info(topic, &report.info, error);
         if (code == WALRUS_OK) {
-            describe_topic(topic, &report);
+            describe_topic(service->log, topic, &report);
             reader->topic(names[i], &report, reader->context);
             code = report_cursors(&walk, topic);
         }

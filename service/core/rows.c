@@ -13,10 +13,7 @@ struct row_field {
     enum form form;
 };
 
-#define FIELD(field, form)                                                                                             \
-    {                                                                                                                  \
-        offsetof(STRUCT, field), sizeof(((STRUCT *)NULL)->field), form                                                 \
-    }
+#define FIELD(field, form) {offsetof(STRUCT, field), sizeof(((STRUCT *)NULL)->field), form}
 #define NUMBER(field) FIELD(field, FORM_NUMBER)
 #define FLAG(field) FIELD(field, FORM_FLAG)
 #define CHARACTERS(field) FIELD(field, FORM_CHARACTERS)
@@ -174,6 +171,7 @@ static const struct row_field topic_report_fields[] = {
     FLAG(info.is_unique),     NUMBER(unique.ids),         NUMBER(unique.repeats),      NUMBER(waiting_letters),
     NUMBER(refusal_errno),    FLAG(ids_have_expired),     NUMBER(info.sync_directory), NUMBER(info.retention_directory),
     FLAG(awaits_worker),      FLAG(info.is_queue),        FLAG(info.has_logged_times), FLAG(info.has_total),
+    FLAG(is_rotation),        FLAG(ends_with_single_run),
 };
 TABLE(topic_report, 512, .base = &row_topic_info_of_report);
 #undef STRUCT

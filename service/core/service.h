@@ -639,9 +639,11 @@ struct service_topic_report {
     struct walrus_unique_info unique;
     /* The rest is 0 from a daemon before 0.2.6, and through the files of a mount. */
     uint64_t waiting_letters;
-    uint32_t refusal_errno; /* see refusals.h */
-    bool ids_have_expired;  /* all of them, although unique.ids counts them until the next append */
-    bool awaits_worker;     /* it is a queue with ready jobs, and no group has a cursor on it */
+    uint32_t refusal_errno;    /* see refusals.h */
+    bool ids_have_expired;     /* all of them, although unique.ids counts them until the next append */
+    bool awaits_worker;        /* it is a queue with ready jobs, and no group has a cursor on it */
+    bool is_rotation;          /* set only with awaits_worker */
+    bool ends_with_single_run; /* it is the record of a copy (copy.h), and no further entry is due */
 };
 
 struct service_report_reader {

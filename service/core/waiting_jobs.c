@@ -11,6 +11,8 @@
 #include "service/base/clock.h"
 #include "service/core/copy.h"
 
+constexpr uint64_t RESTS_AFTER_NS = 1'000'000'000; /* a busy group is spared the look at its rotations */
+
 #define LOOK_STEPS 256U   /* for walrus_job_filter.limit, because every report pays for the look */
 #define LATER_STEPS 4096U /* a look that ends at the first ready job is seldom long */
 
@@ -126,16 +128,24 @@ static uint64_t find_ready_ns(struct walrus_topic *topic, const struct service_c
     return now_ns - MIN(ready_since_ns, now_ns);
 }
 
+static bool is_of_copy(const char *group)
+{
+    return strncmp(group, "copy:", strlen("copy:")) == 0;
+}
+
 /* The engine's quiet time begins only with the first report, while each commit of a copy is a checkpoint. */
 static void describe_copy(struct walrus_topic *topic, struct service_cursor_report *report)
 {
     const uint64_t now_ns = realtime_ns();
+    uint64_t alive_ns = report->cursor.checkpointed_ns;
     struct walrus_offset offset;
 
-    if (walrus_offset_find(topic, report->cursor.group, &offset, nullptr) == WALRUS_OK)
+    if (walrus_offset_find(topic, report->cursor.group, &offset, nullptr) == WALRUS_OK) {
         report->copier_state = copier_state_read(offset.text);
-    if (report->cursor.checkpointed_ns != 0)
-        report->activity.quiet_ns = now_ns - MIN(report->cursor.checkpointed_ns, now_ns);
+        alive_ns = MAX(alive_ns, copier_state_time_ns(offset.text));
+    }
+    if (alive_ns != 0)
+        report->activity.quiet_ns = now_ns - MIN(alive_ns, now_ns);
 }
 
 /* A group passes the jobs that were redriven to another one only when it reads. Sizes are taken to be equal. */
@@ -160,8 +170,9 @@ struct rotation_search {
     struct walrus_log *log;
     const char *group;
     uint64_t topic_id;              /* the search ends at this holder */
-    char name[WALRUS_NAME_MAX + 1]; /* that the pipe reads */
-    bool has_failed;
+    char name[WALRUS_NAME_MAX + 1]; /* that the group reads */
+    bool has_failed;                /* a pipe, in one of the earlier topics */
+    uint64_t quiet_ns;              /* the least of theirs */
 };
 
 static int note_read_name(const struct walrus_name_holder *holder, void *context)
@@ -174,35 +185,62 @@ static int note_read_name(const struct walrus_name_holder *holder, void *context
     return 0;
 }
 
-static int note_failed_holder(const struct walrus_name_holder *holder, void *context)
+static void look_at_earlier(struct walrus_topic *topic, bool is_finished, struct rotation_search *search)
+{
+    struct service_cursor_report report = {};
+
+    search->has_failed |= !is_finished && has_failed_pipe(topic, search->group);
+    if (walrus_cursor_find(topic, search->group, &report.cursor,
+                           &(struct walrus_cursor_parts){.activity = &report.activity}, nullptr) != WALRUS_OK)
+        return;
+    report.cursor.group = search->group;
+    if (is_of_copy(search->group))
+        describe_copy(topic, &report);
+    search->quiet_ns = report.cursor.queue.in_flight > 0 ? 0 : MIN(search->quiet_ns, report.activity.quiet_ns);
+}
+
+static int note_earlier_holder(const struct walrus_name_holder *holder, void *context)
 {
     struct rotation_search *search = context;
     struct walrus_topic *topic = nullptr;
 
     if (holder->id == search->topic_id)
         return 1;
-    if (!holder->is_finished &&
-        walrus_topic_open(search->log, holder->name, 0, nullptr, &topic, nullptr) == WALRUS_OK) {
-        search->has_failed = has_failed_pipe(topic, search->group);
+    if (walrus_topic_open(search->log, holder->name, 0, nullptr, &topic, nullptr) == WALRUS_OK) {
+        look_at_earlier(topic, holder->is_finished, search);
         walrus_topic_close(topic);
     }
-    return search->has_failed;
+    return 0;
 }
 
-/* A topic that has got the name since a pipe failed has no mark of its own, but its lines wait for the same reason. */
-static bool follows_failed_pipe(struct walrus_log *log, const struct service_cursor_report *report)
+/* What the group is doing in the topics that had the name before this one. It finishes those first. */
+static struct rotation_search search_rotations(struct walrus_log *log, const struct service_cursor_report *report)
 {
-    struct rotation_search search = {.log = log, .group = report->cursor.group};
+    struct rotation_search search = {.log = log, .group = report->cursor.group, .quiet_ns = UINT64_MAX};
 
     if (walrus_name_holders(log, report->topic, nullptr, UINT64_MAX, note_read_name, &search, nullptr) == WALRUS_OK)
-        (void)walrus_name_holders(log, search.name, search.group, UINT64_MAX, note_failed_holder, &search, nullptr);
-    return search.has_failed;
+        (void)walrus_name_holders(log, search.name, search.group, UINT64_MAX, note_earlier_holder, &search, nullptr);
+    return search;
+}
+
+static int note_rotation(const struct walrus_name_holder *holder, void *is_rotation)
+{
+    *(bool *)is_rotation = holder->rotation_of[0] != '\0';
+    return 0;
+}
+
+bool waiting_is_rotation(struct walrus_log *log, struct walrus_topic *topic)
+{
+    bool is_rotation = false;
+
+    (void)walrus_name_holders(log, walrus_topic_name(topic), nullptr, UINT64_MAX, note_rotation, &is_rotation, nullptr);
+    return is_rotation;
 }
 
 void waiting_complete_report(struct walrus_log *log, struct walrus_topic *topic, struct service_cursor_report *report)
 {
     const char *group = report->cursor.group;
-    const bool is_copy = strncmp(group, "copy:", strlen("copy:")) == 0;
+    const bool is_copy = is_of_copy(group);
     const bool may_be_pipe = report->limits.is_serial || strncmp(group, "pipe:", strlen("pipe:")) == 0;
     struct walrus_topic_info info;
     if (report->cursor.lag_entries > 0 && report->activity.workers == 0 && !report->activity.has_kafka_members) {
@@ -215,10 +253,17 @@ void waiting_complete_report(struct walrus_log *log, struct walrus_topic *topic,
             drop_foreign_jobs(report, first.count);
         report->has_letters = strcmp(group, "default") == 0 && walrus_topic_has_dead_letters(topic) &&
                               walrus_topic_info(topic, &info, NULL) == WALRUS_OK && waiting_letters(topic, &info) > 0;
+        /* A topic that has got the name since a pipe failed has no mark, but its lines wait for the same reason. */
         report->activity.has_just_failed |=
-            has_failed_pipe(topic, group) || (may_be_pipe && follows_failed_pipe(log, report));
+            has_failed_pipe(topic, group) || (may_be_pipe && search_rotations(log, report).has_failed);
     }
     report->ready_ns = find_ready_ns(topic, report);
     if (is_copy)
         describe_copy(topic, report);
+    const bool seems_to_rest = report->cursor.lag_entries > 0 && report->queue.in_flight == 0 &&
+                               report->activity.quiet_ns > RESTS_AFTER_NS && (is_copy || report->activity.workers > 0);
+    if (seems_to_rest) {
+        const uint64_t earlier_ns = search_rotations(log, report).quiet_ns;
+        report->activity.quiet_ns = MIN(report->activity.quiet_ns, earlier_ns);
+    }
 }

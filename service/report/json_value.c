@@ -173,3 +173,11 @@ void json_add(struct buffer *buffer, json_t *value)
 {
     buffer->failed = !json_write(value, append, buffer);
 }
+
+json_t *json_of_buffer(struct buffer *text)
+{
+    buffer_append(text, "", 1);
+    json_t *value = text->failed ? nullptr : json_name(text->chars);
+    buffer_free(text);
+    return value;
+}

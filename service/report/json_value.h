@@ -23,6 +23,9 @@ json_t *json_text(const void *data, size_t length);
 /* A name or a message. Bytes that are not UTF-8 become \xHH. */
 json_t *json_name(const char *name);
 
+/* The same for the text in a buffer, which it frees. */
+json_t *json_of_buffer(struct buffer *text);
+
 /* Sets `text_member` to a string or, if the bytes are not UTF-8, sets `base64_member`. False without memory. */
 bool json_set_bytes(json_t *object, const char *text_member, const char *base64_member, const void *data,
                     size_t length);

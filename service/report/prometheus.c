@@ -239,7 +239,7 @@ static void add_topic(const char *name, const struct service_topic_report *repor
     figures_from_topic(&figures, info, &report->space, &report->unique, &rules);
     add_samples(page->of_topics, &figures, name, NULL);
     struct topic_troubles troubles = topic_troubles_of(report);
-    topic_troubles_add_source(&troubles, name, info);
+    topic_troubles_add_source(&troubles, name, report);
     if (troubles.heard_ns != 0) {
         add_source(page, name, troubles.heard_ns);
     }

@@ -231,7 +231,7 @@ static const char *sentence_of(enum queue_condition condition, const struct serv
 
     switch (condition) {
     case QUEUE_PAUSED:
-        return "the group is paused, so no job starts";
+        return report->is_of_queue ? "the queue is paused, so no job starts" : "the group is paused, so no job starts";
     case QUEUE_NO_WORKERS:
         return is_pipe ? "lines wait, but the pipe is not running; restart the pipe"
                        : "jobs are ready, but no worker is running; start the program that works on them";

@@ -39,6 +39,8 @@ static int take_group(const struct service_cursor_report *cursor, void *context)
     group->schedule = cursor->schedule;
     group->activity = cursor->activity;
     group->ready_ns = cursor->ready_ns;
+    group->running = cursor->limits.running;
+    group->is_of_queue = cursor->is_of_queue;
     group->is_limited = cursor->limits.is_limited;
     group->is_serial = cursor->limits.is_serial;
     group->has_letters = cursor->has_letters;
@@ -140,6 +142,8 @@ static void add_group(struct group_report *sum, const struct group_report *group
     if (group->condition != QUEUE_STUCK && group->condition != QUEUE_BEHIND)
         sum->condition = MAX(sum->condition, group->condition);
     sum->is_paused |= group->is_paused;
+    sum->running = MAX(sum->running, group->running);
+    sum->is_of_queue |= group->is_of_queue;
     sum->is_limited |= group->is_limited;
     sum->is_serial |= group->is_serial;
     sum->has_letters |= group->has_letters;
@@ -254,7 +258,7 @@ static void take_troubles(const char *name, const struct service_topic_report *r
     struct topic_report *topic = context;
 
     topic->troubles = topic_troubles_of(report);
-    topic_troubles_add_source(&topic->troubles, name, &report->info);
+    topic_troubles_add_source(&topic->troubles, name, report);
     topic->info.refuses_appends = topic->troubles.has[TROUBLE_REFUSING];
 }
 
@@ -474,6 +478,7 @@ struct service_cursor_report group_report_as_cursor(const struct group_report *g
                                            .backlog = group->backlog,
                                            .schedule = group->schedule,
                                            .is_paused = group->is_paused,
+                                           .is_of_queue = group->is_of_queue,
                                            .activity = group->activity,
                                            .ready_ns = group->ready_ns,
                                            .has_letters = group->has_letters,

@@ -26,6 +26,8 @@ struct topic_report {
         struct walrus_activity_info activity;
         uint64_t ready_ns;
         uint64_t rotated_entries; /* of the lag, if a command has added that in the name's rotated topics */
+        uint32_t running;         /* the deliveries that count for max-running */
+        bool is_of_queue;
         bool is_limited;
         bool is_serial;
         bool has_letters;

@@ -22,6 +22,7 @@ void topic_troubles_merge(struct topic_troubles *sum, const struct topic_trouble
         sum->refusal_errno = partition->refusal_errno;
     sum->ids = MAX(sum->ids, partition->ids);
     sum->heard_ns = MAX(sum->heard_ns, partition->heard_ns);
+    sum->is_rotation |= partition->is_rotation;
     sum->letters += partition->letters;
 }
 
@@ -36,26 +37,37 @@ struct topic_troubles topic_troubles_of(const struct service_topic_report *repor
                 [TROUBLE_DEAD_LETTERS] = report->waiting_letters > 0,
                 [TROUBLE_NO_WORKER] = report->awaits_worker},
         .refusal_errno = report->info.refuses_appends ? EIO : report->refusal_errno,
+        .is_rotation = report->is_rotation,
         .ids = ids,
         .letters = report->waiting_letters};
 }
 
-/* A single run appends an empty entry, and promises no other. */
-void topic_troubles_add_source(struct topic_troubles *troubles, const char *name, const struct walrus_topic_info *info)
+void topic_troubles_add_source(struct topic_troubles *troubles, const char *name,
+                               const struct service_topic_report *report)
 {
+    const struct walrus_topic_info *info = &report->info;
+
     if (info->next_sequence == 0 || !copy_is_record(name))
         return;
+    const bool has_follower = info->next_offset > 0 && !report->ends_with_single_run;
     troubles->heard_ns = info->appended_ns;
-    troubles->has[TROUBLE_SILENT] = info->next_offset > 0 && info->appended_ns + SILENT_AFTER_NS < realtime_ns();
+    troubles->has[TROUBLE_SILENT] = has_follower && info->appended_ns + SILENT_AFTER_NS < realtime_ns();
 }
 
 const char *source_of_record(const char *name, char source[WALRUS_NAME_MAX + 1])
 {
     const char *slash = strrchr(name, '/');
-    const char *start = slash != nullptr ? name : name + strlen(COPY_RECORD_PREFIX);
+    const char *host = basename(name) + strlen(COPY_RECORD_PREFIX);
+    const char *end = strrchr(name, '.');
+    const char *part = memchr(host, COPY_RECORD_PART, (size_t)(end - host));
+    const char *start = slash != nullptr ? name : host;
+    const char *host_end = part != nullptr ? part : end;
+    const int bytes = (int)((slash != nullptr ? slash : host_end) - start);
 
-    (void)snprintf(source, WALRUS_NAME_MAX + 1, "%.*s", (int)((slash != nullptr ? slash : strrchr(name, '.')) - start),
-                   start);
+    if (part != nullptr)
+        (void)snprintf(source, WALRUS_NAME_MAX + 1, "%.*s (%.*s)", bytes, start, (int)(end - part - 1), part + 1);
+    else
+        (void)snprintf(source, WALRUS_NAME_MAX + 1, "%.*s", bytes, start);
     return source;
 }
 
@@ -97,12 +109,16 @@ void topic_trouble_explain(struct buffer *text, enum topic_trouble trouble, cons
         buffer_printf(text,
                       "uses %" PRIu64 "%% of its limit of ids, at which appends fail; shorten its setting 'unique'",
                       troubles->ids * 100 / WALRUS_UNIQUE_IDS_MAX);
+    else if (trouble == TROUBLE_NO_WORKER && troubles->is_rotation)
+        buffer_printf(text,
+                      "was rotated before its first worker, which would skip these jobs; set the group's cursor to "
+                      "their start, and then start the worker");
     else if (trouble == TROUBLE_NO_WORKER)
         buffer_printf(text, "has jobs that wait for a first worker; start the program that works on them");
     else if (trouble == TROUBLE_SILENT)
         buffer_printf(text,
-                      "has not heard from its source for %" PRIu64
-                      " min; check that machine and its walrus copy, or remove this topic if it is retired",
+                      "has been silent for %" PRIu64
+                      " min; check that machine and its walrus copy, or remove its .record topic if it is retired",
                       (realtime_ns() - troubles->heard_ns) / SILENT_AFTER_NS);
     else
         buffer_printf(text, "has %" PRIu64 " dead %s; redrive or cancel %s", troubles->letters,
@@ -114,6 +130,10 @@ void topic_trouble_advise(struct buffer *text, enum topic_trouble trouble, const
 {
     if (trouble == TROUBLE_REFUSING && troubles->refusal_errno == ENOSPC) {
         buffer_printf(text, " stat --space");
+    } else if (trouble == TROUBLE_NO_WORKER && troubles->is_rotation) {
+        buffer_printf(text, " cursor set");
+        advice_add_operand(text, topic);
+        buffer_printf(text, " start");
     } else {
         buffer_printf(text,
                       trouble == TROUBLE_DEAD_LETTERS || trouble == TROUBLE_NO_WORKER ? " job ls" : " topic info");

@@ -19,6 +19,7 @@ enum topic_trouble {
 /* All zero: the topic needs no attention. */
 struct topic_troubles {
     bool has[TROUBLE_COUNT];
+    bool is_rotation; /* of a topic that has no worker yet */
     int refusal_errno;
     uint64_t ids; /* of the fullest partition, because the limit applies to each */
     uint64_t letters;
@@ -29,9 +30,10 @@ struct topic_troubles {
 struct topic_troubles topic_troubles_of(const struct service_topic_report *report);
 
 /* Adds what applies if the topic is such a record. */
-void topic_troubles_add_source(struct topic_troubles *troubles, const char *name, const struct walrus_topic_info *info);
+void topic_troubles_add_source(struct topic_troubles *troubles, const char *name,
+                               const struct service_topic_report *report);
 
-/* The directory of a record, or if it has none, the machine that it names. Returns `source`. */
+/* The directory of a record, or if it has none, the machine that it names, and then any argument. Returns `source`. */
 const char *source_of_record(const char *name, char source[WALRUS_NAME_MAX + 1]);
 
 void topic_troubles_merge(struct topic_troubles *sum, const struct topic_troubles *partition);

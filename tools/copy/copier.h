@@ -108,6 +108,7 @@ struct copier {
     struct service *source;
     struct service *target;
     struct service_topic *record; /* in the target, or null */
+    uint64_t record_end;          /* the sequence after our last entry there, or 0 */
     uint64_t target_id;           /* of its log, once the record is read */
     int wake_fd;
     int notify_fd;             /* for files, or -1 */

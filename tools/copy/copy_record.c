@@ -1,5 +1,6 @@
 #include "tools/copy/copy_record.h"
 
+#include <ctype.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <unistd.h>
@@ -11,26 +12,31 @@ constexpr size_t KEY_BYTES = sizeof "01234567:" - 1;
 constexpr size_t SLOT_BYTES = sizeof "01234567:0123456789abcdef " - 1;
 constexpr unsigned WRITES_MAX = 8; /* while other copies of this source write too */
 constexpr uint64_t KEPT_BYTES = 4096;
+constexpr int ARGUMENT_BYTES_MAX = 150;
 
-static enum walrus_code open_record(struct copier *copier, struct walrus_error *error)
+static enum walrus_code open_named(struct copier *copier, const char *part, bool creates, struct service_topic **topic,
+                                   struct walrus_error *error)
 {
     char host[HOST_NAME_MAX + 1] = "";
     char name[WALRUS_NAME_MAX + 2];
     struct walrus_topic_settings settings;
 
-    if (copier->record != nullptr)
-        return WALRUS_OK;
     /* With --into, the directory names the source. A container may get another host name at each start. */
     (void)gethostname(host, sizeof host - 1);
-    (void)snprintf(name, sizeof name, "%s%s" COPY_RECORD_PREFIX "%s" COPY_RECORD_SUFFIX, copier->into,
-                   copier->into[0] != '\0' ? "/" : "", copier->into[0] != '\0' ? "source" : host);
+    (void)snprintf(name, sizeof name, "%s%s" COPY_RECORD_PREFIX "%s%s" COPY_RECORD_SUFFIX, copier->into,
+                   copier->into[0] != '\0' ? "/" : "", copier->into[0] != '\0' ? "source" : host, part);
     walrus_topic_settings_init(&settings);
     settings.attributes.mode = 0644;
     settings.framing = WALRUS_FRAMING_WRITE;
     settings.retention = (struct walrus_retention){WALRUS_RETAIN_BYTES, KEPT_BYTES};
-    const enum walrus_code code = service_topic_open(copier->target, name, 0, nullptr, &copier->record, error);
-    return code == WALRUS_E_NOT_FOUND ? copy_target_create(copier, name, nullptr, &settings, &copier->record, error)
-                                      : code;
+    const enum walrus_code code = service_topic_open(copier->target, name, 0, nullptr, topic, error);
+    return code == WALRUS_E_NOT_FOUND && creates ? copy_target_create(copier, name, nullptr, &settings, topic, error)
+                                                 : code;
+}
+
+static enum walrus_code open_record(struct copier *copier, struct walrus_error *error)
+{
+    return copier->record != nullptr ? WALRUS_OK : open_named(copier, "", true, &copier->record, error);
 }
 
 static bool has_worked(struct copier *copier, enum walrus_code code, const struct walrus_error *error)
@@ -114,12 +120,41 @@ bool copy_record_read(struct copier *copier, struct walrus_error *error)
     return true;
 }
 
+/* Only a follower's entries have bytes, so the target knows whether it may expect more. */
+static enum walrus_code append_greeting(const struct copier *copier, struct service_topic *topic,
+                                        struct walrus_receipt *receipt, struct walrus_error *error)
+{
+    return service_append(topic, "follows", copier->follows ? strlen("follows") : 0, 0, receipt, error);
+}
+
+/* The part is named after the first argument, so it stays the same when the user adds others. */
+static enum walrus_code greet_own_part(struct copier *copier, bool creates, struct walrus_error *error)
+{
+    const char *argument = copier->cli->argument_count > 0 ? copier->cli->arguments[0] : "";
+    char part[1 + ARGUMENT_BYTES_MAX + 1];
+    struct service_topic *topic = nullptr;
+
+    (void)snprintf(part, sizeof part, "%c%.*s", COPY_RECORD_PART, ARGUMENT_BYTES_MAX, argument + strspn(argument, "/"));
+    for (char *at = part; *at != '\0'; at++)
+        *at = *at == '/' || iscntrl((unsigned char)*at) ? ':' : *at;
+    enum walrus_code code = open_named(copier, part, creates, &topic, error);
+    if (code == WALRUS_OK)
+        code = append_greeting(copier, topic, nullptr, error);
+    service_topic_close(topic);
+    return code == WALRUS_E_NOT_FOUND || code == WALRUS_E_NAME_TOO_LONG ? WALRUS_OK : code;
+}
+
 bool copy_record_greet(struct copier *copier, struct walrus_error *error)
 {
+    struct walrus_receipt receipt = {};
     enum walrus_code code = open_record(copier, error);
 
-    /* Only a follower's entries have bytes, so the target knows whether it may expect more. */
     if (code == WALRUS_OK)
-        code = service_append(copier->record, "follows", copier->follows ? strlen("follows") : 0, 0, nullptr, error);
+        code = append_greeting(copier, copier->record, &receipt, error);
+    /* The entries of another copy would hide it if this one stopped. */
+    const bool is_shared = copier->record_end != 0 && receipt.sequence > copier->record_end;
+    copier->record_end = code == WALRUS_OK ? receipt.sequence + 1 : 0;
+    if (code == WALRUS_OK)
+        code = greet_own_part(copier, is_shared, error);
     return has_worked(copier, code, error);
 }

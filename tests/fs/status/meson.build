@@ -3,6 +3,7 @@ if microhttpd.found() and get_option('tools')
   status_tests += {
     'queue reports': ['reports.py', 'Reports', 'programs'],
     'status of pipes and new queues': ['decisions.py', 'Decisions', 'programs'],
+    'status notes': ['notes.py', 'Notes', 'programs'],
     'status page in Chromium': ['page.py', 'Page', ['plain', 'long']],
     'status page of queues in Chromium': ['page_queues.py', 'Queues', ['plain', 'long']],
   }
@@ -10,6 +11,7 @@ if microhttpd.found() and get_option('tools')
     status_tests += {'status page of set-ups in Chromium': ['page_setups.py', ['Damage', 'Servers'], ['plain', 'long']]}
   endif
   if with_network
+    status_tests += {'status notes after waiting': ['notes.py', 'Waiting', ['plain', 'long']]}
     status_tests += {'status of a copy whose link drops packets': ['dropped_link.py', 'DroppedLink', ['plain', 'long']]}
   endif
   if curses.found()

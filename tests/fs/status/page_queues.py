@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """What the status page says of pipes, copies and new queues, in Chromium."""
+import os
 import signal
 import subprocess
 
@@ -70,6 +71,32 @@ class Queues(Viewer, StagedTest):
         self.assertEqual(paste(note["command"], self.command).count(SECRET), 3)
         self.succeed("consume", "-g", "mailers", "mail")
         self.browser.await_text("#health", "All is well")
+
+    def test_queues_with_progress_and_a_paused_group(self):
+        self.succeed("topic", "create", "--queue", "videos", "max-running=2")
+        self.fill("videos", 5)
+        for text in f"40% of {SECRET}", "3/4":
+            os.read(worker := self.worker("videos"), 100)
+            os.write(worker, f"progress {text}\n".encode())
+        self.succeed("group", "create", "audit")
+        for topic in "a", "b":
+            self.fill(topic, 2)
+            self.succeed("consume", "-g", "audit", "-n", "1", topic)
+        self.succeed("group", "pause", "audit")
+        self.visit()
+        note, = self.await_notes("paused")
+        self.assertRegex(note["text"], r"^2 topics · audit: The group is paused.* Lag: 2,")
+        self.assertEqual(self.column("#queues", 0), ["a audit", "b audit", "videos queue"])
+        self.assertRegex(self.column("#queues", 1)[2], r"(?s)^limited.*max-running=2.*job 0\s+40%.*job 1\s+75%$")
+        self.assertEqual(self.browser.value("[...document.querySelectorAll('progress')].map((bar) => bar.value)"),
+                         [40, 75])
+        os.write(worker, b"progress 4/4\n")
+        wait_until(lambda: self.browser.value("document.querySelectorAll('progress')[1].value") == 100, "the bar moves")
+        self.assertNotIn(SECRET, self.browser.text("body"))
+        self.browser.resize(360, 900)
+        self.assertEqual(self.browser.value("document.documentElement.scrollWidth"), 360)
+        self.keep("progress")
+        self.assert_clean()
 
     def test_helper_topics_need_nothing(self):
         self.use_helper_topics()
