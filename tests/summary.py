@@ -19,7 +19,7 @@ PARTIAL_SKIP = re.compile(r"^(skipped: |\[  SKIPPED \] |OK \(.*skipped=)")
 # The skips that --strict allows, as patterns for the test's name and for the reason that it prints.
 MAY_SKIP = [
     ("^mount starved threads", "cannot starve"),  # needs two CPUs, SCHED_FIFO and a kernel that preempts itself
-    ("^tools (peers, real|bench)", "none of the peers is installed|install-packages peers"),
+    ("^tools bench", "install-packages peers"),
     ("", r"needs Linux \d"),
     ("", "no FUSE-over-io_uring here"),  # needs Linux 6.14
     ("", "skipped: .*git history"),  # a test builds a released commit, which a tarball or a shallow clone lacks

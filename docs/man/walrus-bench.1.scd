@@ -9,28 +9,18 @@ walrus-bench - measure walrus against plain files and other logs
 @usages@
 # DESCRIPTION
 
-*walrus*(1) describes the common options, the exit codes and the environment. The benchmarks are a separate program,
-_libexec/walrus/walrus-bench_, which *walrus* runs. Each works in a temporary directory and removes it afterwards.
+*walrus*(1) describes the exit codes. The benchmarks need Python 3.11 or later and bash. They work in a temporary
+directory, listen only on loopback, and remove everything afterwards. Some rows need 20 GB of disk.
 
-The daemons that a benchmark starts do not compress, so that results stay comparable between versions. Set
-*WALRUS_COMPRESS=on* to measure them with their default. *bench breadth*, *bench space*, the rows of *bench mount*
-that use the default settings, and the rows jobs-single, results and live of *bench cluster* choose for themselves.
+A row can have several cases, such as _jobs-single/8_ for eight workers. If the first ROW is a set that has all the
+others, only those run. _space_ may be followed by a log file, as with *\--lines*.
 
-@command bench writes@
-@command bench reads@
-@command bench batch@
-@command bench peers@
-@command bench reference@
-@command bench limits@
-@command bench mount@
-@command bench breadth@
-@command bench cluster@
-@command bench kafka@
-@command bench space@
-@command bench open@
-@command bench topics@
-@command bench scale@
-@command bench all@
+The peers are the programs in PATH. BullMQ is taken from _node\_modules_ in the working directory, or from NODE\_PATH. A
+message names each peer or row that cannot run here, and what it needs. The exit code is then 69 only if nothing was
+measured, or with *\--publish*. If a side fails or has not done its work, the other rows still run, and the exit code
+is 74.
+
+@command bench@
 # EXAMPLES
 
 ```
@@ -38,10 +28,6 @@ $ walrus bench writes -t 1 --fsync=none --runs=1 --duration=200ms --csv writes.c
 $ walrus bench scale --bytes=1M --topics=10 --groups=1 --csv scale.csv
 $ walrus bench all --quick --output results open topics
 ```
-
-To measure the cost of exactly-once with the lines of a real log, run the rows _pipe_, _pipe-state_, _filter-cheap_,
-_filter-costly_, _unique-cat_ and _unique-write_ of *bench mount*, and the row _results_ of *bench cluster*, each with
-*--lines*=_FILE_. The rows of *bench mount* pass over the file once, so give them about 100 MB.
 
 # SEE ALSO
 

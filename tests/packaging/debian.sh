@@ -83,7 +83,7 @@ fast_crc() {
     nm -D "$root/usr/$1" | grep -c ' crc32_ieee$'
 }
 expect "nodes use ISA-L's CRC" 1 "$(fast_crc bin/walrusfs)"
-expect "the benchmark's reference uses libraft's CRC" 0 "$(fast_crc libexec/walrus/walrus-bench)"
+expect "the benchmark's reference uses libraft's CRC" 0 "$(fast_crc libexec/walrus/walrus-raft-loop)"
 walrus bench cluster --runs=1 --duration=10ms --no-nats --dir="$WORK" single >/dev/null || fail "the installed cluster"
 
 # The real `walrus restart --all` would reach every mount on this machine, so a stand-in records the call and fails.

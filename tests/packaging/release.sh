@@ -185,8 +185,12 @@ test_cluster_up() {
         walrus cluster down demo >/dev/null; ! grep /work/demo /proc/mounts'
 }
 
+# The driver needs Python, which the tree lacks.
 test_bench() {
-    prints "" 'walrus bench cluster --runs=1 --duration=10ms --no-nats --dir=/work single >/dev/null'
+    prints 69 'walrus bench jobs 2>said || echo $?; grep -q "need Python" said'
+    "$root/usr/local/bin/walrus" bench cluster --runs=1 --duration=10ms --no-nats --dir="$WORK" single >printed 2>said ||
+        fail "the benchmarks: $(cat said)"
+    grep -q 'bare libraft' printed || fail "the benchmarks printed $(cat printed)"
 }
 
 test_uninstall() {

@@ -19,7 +19,7 @@ unavailable "$WALRUS" -D "$DATA" serve
 unavailable "$WALRUS" -D "$DATA" cluster status
 unavailable "$WALRUS" cluster up "$DATA"
 unavailable "$WALRUS" credential create "$DATA"
-unavailable "$WALRUS" bench cluster
+unavailable "$WALRUS" bench --quick --dir="$WORK" single
 unavailable "$WALRUS" -D "$url" topic ls
 unavailable "$WALRUS" -D "$url" backup "$DATA"
 unavailable "$WALRUS" -D "$DATA" --credential "$WORK/credential" topic create t

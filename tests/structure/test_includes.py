@@ -31,9 +31,7 @@ FOLDERS = {
            "consuming", "views", "jobs", "cache", "inotify", "callers", "remote", "ops", "status", "",
            "daemon", "main.c"],
     "tools": ["cli", "feed", "report", "worker", "consume", "queue", "pipe", "server", "cmd", "client", "copy",
-              "import", "grep", "bench/common", "bench/compare", "bench/reference", "bench/limits", "bench/scale",
-              "bench/cluster", "bench/mounts", "bench/breadth", "bench/kafka", "bench/space", "bench/all",
-              "bench", "packaging", ""],
+              "import", "grep", "bench/loops", "packaging", ""],
 }
 # What a block may include of the others.
 SEES = {
@@ -43,9 +41,7 @@ SEES = {
     "fs": ("engine/include/", "service/", "network/"),
     "tools": ("engine/include/", "service/", "network/"),
 }
-# walrusfs-null measures the daemon's transports, so it is built from them.
-USES_TRANSPORTS = "tools/bench/mounts/null_mount.c"
-FUSE_USERS = ("fs/", "tools/bench/mounts/")
+FUSE_USERS = "fs/"
 HANDLE_USERS = ("engine/", "service/", "network/", "tools/bench/", "tools/import/", "tools/cmd/cmd_check.",
                 "tools/cmd/cmd_dump.", "tools/report/repair.")
 # Only the daemon chooses a back end. The rest of the mount must work with each of them, through service.h.
@@ -57,7 +53,7 @@ FEED_ONLY = [
     (r"struct\s+(?:chain_link|name_chain)", "ask the feed or name_list.h", ("service/consumer/",)),
     # tools/cli opens the log for a command that does not wait. The others talk to a daemon that they start or stop.
     (r"cli_connect(?:_at)?|service_open_served|log_is_held", "open the log through contact.h",
-     (*BELOW_COMMANDS, "tools/cli/", "tools/server/", "tools/bench/", "tools/cmd/cmd_restart.c")),
+     (*BELOW_COMMANDS, "tools/cli/", "tools/server/", "tools/cmd/cmd_restart.c")),
     # These two pass a failure on, and do not wait for its end.
     (r"service_is_cut_off|service_lost_request|error_is_outage", "let contact.h judge the failure",
      (*BELOW_COMMANDS, "tools/worker/job_source.c", "tools/cmd/cmd_batch.c")),
@@ -108,7 +104,7 @@ def check_direction(includes):
                     yield source, f"includes {target}, of a higher folder"
                 elif source.startswith("engine/io/") and target.startswith("engine/format/"):
                     yield source, f"includes {target}; I/O knows nothing of the format"
-            elif not target.startswith(SEES[block]) and not (source == USES_TRANSPORTS and target_block == "fs"):
+            elif not target.startswith(SEES[block]):
                 yield source, f"includes {target}, which {block}/ must not see"
 
 

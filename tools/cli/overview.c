@@ -15,7 +15,6 @@ static const char *const families[][2] = {
     {"cursor", "print or move the position of a group in a topic"},
     {"cluster", "start, inspect, change and repair a cluster"},
     {"credential", "create, show and revoke credentials for remote clients"},
-    {"bench", "measure walrus on this machine"},
 };
 
 static void print_row(FILE *stream, const char *name, const char *summary)
@@ -78,15 +77,13 @@ static void print_every_command(FILE *stream)
 
 void overview_print(FILE *stream, bool every_command)
 {
-    bool has_only_benchmarks = find_command(daily_commands[0].name) == NULL; /* walrus-bench shares this code */
-
     (void)fputs("Usage: walrus [-D DIR] [-k KEY] [--json] COMMAND [OPTION...] [ARGUMENT...]\n"
                 "walrus is a message log whose topics are files. Commands work with or without a mount.\n"
                 "The log is in -D DIR, or else $WALRUS_DATA_DIR, or else ./wal_files, or the mount that you are in.\n"
                 "If you may have meant another log, such as one mounted below this directory, a command asks for -D.\n"
                 "DIR may be a mount point, and a TOPIC may be a path in a mount, such as ./mnt/jobs.\n\n",
                 stream);
-    if (every_command || has_only_benchmarks)
+    if (every_command)
         print_every_command(stream);
     else
         print_for_reader(stream);

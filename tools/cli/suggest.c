@@ -126,8 +126,7 @@ static size_t rate(const struct command *command, const char *first, const char 
             second != NULL && strlen(first) == first_length && strncmp(command->name, first, first_length) == 0;
         return is_member ? distance(word, second) : FAR;
     }
-    /* The benchmarks have names such as "topics", which mean something else on their own. */
-    if (second != NULL && distance(word, second) == 0 && strncmp(command->name, "bench ", 6) != 0)
+    if (second != NULL && distance(word, second) == 0)
         return 0;
     *shown = first_length;
     return distance(word, command->name);

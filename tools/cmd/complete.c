@@ -8,10 +8,10 @@
 
 #include "service/base/own_topic.h"
 #include "service/base/escape.h"
-#include "tools/cli/bench_program.h"
 #include "tools/cli/location.h"
 #include "tools/cli/output.h"
 #include "tools/cli/rule_options.h"
+#include "tools/cmd/commands.h"
 #include "tools/report/topics.h"
 
 #define NAMES_MAX 1000u /* that are offered at once */
@@ -402,8 +402,9 @@ void complete_print(char **words, unsigned word_count, unsigned current)
 
     for (unsigned i = 1; i < current && i < word_count; i++)
         take_word(&line, words[i]);
-    bench_program_complete(line.command, words, word_count, current);
-    if (line.pending != NULL)
+    if (line.command == &cmd_bench)
+        cmd_bench_complete(typed);
+    else if (line.pending != NULL)
         offer_kind(&line, &offer, line.pending->arg);
     else if (!line.options_ended && strncmp(typed, "--", 2) == 0 && strchr(typed, '=') != NULL)
         offer_value(&line, &offer, typed);

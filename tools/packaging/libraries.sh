@@ -112,7 +112,7 @@ keep_if_changed() {
     else
         mv "$lib/new" "$1"
         # ninja does not know that the programs depend on these files.
-        rm -f "$work"/{fs/walrusfs,tools/walrus,tools/client/walrus-cli,tools/bench/walrus{-bench,fs-null,fs-bare}}
+        rm -f "$work"/{fs/walrusfs,tools/walrus,tools/client/walrus-cli,tools/bench/walrus-{loops,raft-loop}}
     fi
 }
 

@@ -37,7 +37,7 @@ expect 66 "$WALRUS" group config missing
 
 # ---- help: it fits two screens, and every command can be found
 expect 0 "$WALRUS" help
-out_has "  bench writes  "
+out_has "  cursor set  "
 names=$(awk '/^  [a-z]/ { print $1 }' "$tmp/out" | sort -u)
 "$WALRUS" --help >"$tmp/short"
 on_terminal help
@@ -45,8 +45,8 @@ out_is "$tmp/short"
 [ "$(wc -l <"$tmp/out")" -le 60 ] || fail "the help is longer than two screens"
 [ "$(awk '/^Other commands/ { getline; print } /^  [a-z]/ { print $1 }' "$tmp/out" | xargs -n 1 | sort -u)" = "$names" ] ||
     fail "a command or family is missing"
-expect 0 "$WALRUS" help bench
-out_has "walrus bench writes"
+expect 0 "$WALRUS" help cursor
+out_has "walrus cursor set"
 
 # ---- a retention that is only a limit
 expect 0 "$WALRUS" topic create --retention 7days,1G week

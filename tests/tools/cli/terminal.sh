@@ -7,10 +7,10 @@ trap 'screen_kill; rm -rf "$tmp"' EXIT
 unset NO_COLOR
 
 # ---- not a terminal: not a byte
-mkdir "$tmp/bench"
-slow=(bench writes -t 1 --fsync=none --entries=0 --duration=300ms --runs=4 --dir "$tmp/bench")
-expect 0 "$WALRUS" "${slow[@]}"
-[ ! -s "$tmp/err" ] || fail "a benchmark said: $(cat "$tmp/err")"
+slow="{ seq 10000; sleep 1.5; seq 10000; } | '$WALRUS' produce slow"
+expect 0 "$WALRUS" topic create slow
+expect 0 sh -c "$slow"
+[ ! -s "$tmp/err" ] || fail "produce said: $(cat "$tmp/err")"
 
 screen_is_there || skip "no tmux"
 shell() { # COMMAND: in a terminal, its output away; the exit code goes to $tmp/code
@@ -18,18 +18,7 @@ shell() { # COMMAND: in a terminal, its output away; the exit code goes to $tmp/
     screen_shell sh -c "$1 >$tmp/out; echo \$? >$tmp/code; echo it has ended; sleep 1000"
 }
 
-# ---- steps: how many of how many, and the time that is left
-# Each line shows only for a moment, so script(1) records them all.
-screen_shell sh -c "script -qefc \"'$WALRUS' ${slow[*]} >$tmp/out\" $tmp/screen; echo \$? >$tmp/code; echo it has ended; sleep 1000"
-screen_shows 'it has ended' || fail "the benchmark does not end"
-sed 's/\x1b\[[0-9;?]*[a-zA-Z]//g' "$tmp/screen" | tr '\r' '\n' | grep -qE '^writes: [2-7] of 8, [2-8][0-9]%, [0-9.]+(s|ms) left$' ||
-    fail "the progress of a benchmark: $(cat -v "$tmp/screen")"
-screen_hides 'left' || fail "the line stays"
-[ "$(cat "$tmp/code")" = 0 ] || fail "the benchmark ended with $(cat "$tmp/code")"
-screen_kill
-
 # ---- bytes: how many, and how fast; of how many nobody knows, for it is a pipe
-rm "$tmp/screen"
 mkfifo "$tmp/fifo"
 shell "'$WALRUS' produce t <$tmp/fifo"
 exec 7>"$tmp/fifo"
@@ -66,14 +55,10 @@ wait $!
 tr '\r' '\n' <"$tmp/screen" | grep -m 1 'check:' | grep -qE ' of [0-9.]+M, [1-8]?[0-9]%, [0-9.]+[KM]?B/s, [0-9.]+(ms|s|m[0-9]+s|h[0-9]+m) left' ||
     fail "the progress of check: $(cat "$tmp/screen")"
 
-# ---- the rate cannot be drawn without a terminal
-expect 0 env -u DISPLAY -u WAYLAND_DISPLAY "$WALRUS" "${slow[@]}" --live
-err_has "no window and no terminal"
-
 # ---- a terminal that cannot do that gets none
-shell "TERM=dumb '$WALRUS' ${slow[*]}"
-screen_shows 'it has ended' || fail "the benchmark does not end on a dumb terminal"
-screen_text | grep -q 'left' && fail "a dumb terminal got a line"
+shell "export TERM=dumb; script -qefc \"$slow\" $tmp/screen"
+screen_shows 'it has ended' || fail "produce does not end on a dumb terminal"
+grep -q 'produce:' "$tmp/screen" && fail "a dumb terminal got a line"
 screen_kill
 
 finish

@@ -19,6 +19,7 @@ offers "config,create,grow,info,ls,purge,rename,restore,rm," topic ""
 offers "ls," group l
 offers "backup,batch,bench," -D "$tmp/none" b
 offers "describe," help group d
+offers "pipe-idle," bench pipe-i
 out=$("$WALRUS" complete-words 1 walrus "" | cut -f1 | sort)
 [ "$out" = "$("$WALRUS" help | sed -n 's/^  \([a-z]*\) .*/\1/p' | sort -u)" ] || fail "not the commands of help: $out"
 

@@ -3,7 +3,7 @@
 
 json_pages.py WALRUS PAGE           needs an empty directory to work in ($TMPDIR)
 json_pages.py WALRUS PAGE --self    takes fields out of the page, and puts some in, which must be noticed
-json_pages.py WALRUS PAGE --quick   without the reports of a cluster and of the benchmarks
+json_pages.py WALRUS PAGE --quick   without the reports of a cluster
 """
 import json
 import os
@@ -27,7 +27,7 @@ MOUNTS = "WALRUSFS" in os.environ and os.access("/dev/fuse", os.W_OK)
 UNSEEN = set() if MOUNTS else {"topic restore", "deleted topic", "holder"}
 QUICK = "--quick" in sys.argv[3:]
 CLUSTERS = MOUNTS and not QUICK and "WALRUS_TEST_CLUSTER" in os.environ
-UNSEEN |= set() if CLUSTERS else {"cluster up", "cluster status", "bench cluster", "local node", "cluster", "node", "cluster topic"}
+UNSEEN |= set() if CLUSTERS else {"cluster up", "cluster status", "local node", "cluster", "node", "cluster topic"}
 UNSEEN |= set() if CLUSTERS else {"credential show", "credential"}
 UNSEEN |= set() if CLUSTERS else {"cluster verify", "verified node", "cluster upgrade", "cluster level"}
 UNSEEN |= set() if CLUSTERS else {"cluster balance", "balance", "shard", "copy"}
@@ -162,8 +162,6 @@ def run_cluster(runner):
         runner.run("cluster recover", "cluster")
     finally:
         runner.run("cluster down", "cluster")
-    runner.run("bench cluster", "--runs=1", "--duration=10ms", "--bytes=1M", "--no-nats", "--dir", runner.folder,
-               "single", "memory")
 
 
 def run_all(runner):
@@ -255,33 +253,16 @@ def run_all(runner):
     run("check", code=65)
     run("check", "--repair", "--dry-run", code=65, name="check --repair")
     run("check", "--repair", name="check --repair")
-    if not QUICK:
-        run_benchmarks(runner)
-
-
-def run_benchmarks(runner):
-    run = runner.run
-    small = ["--dir", runner.folder]
-    for what in ("writes", "reads", "batch"):
-        run("bench " + what, "-t", "1", "--entries=500", "--runs=1", "--duration=1s", *small)
-    run("bench reference", "scaling", "--threads=1", "--duration=50ms", "--output", runner.folder, *small)
-    run("bench all", "--quick", "--output", os.path.join(runner.folder, "all"), "topics", *small)
-    run("bench breadth", "--runs=1", "--lines=2000", "--via=direct", *small, "cat-short")
-    run("bench limits", "--runs=1", "--duration=2ms", *small)
-    run("bench open", "--bytes=1M", "--since=1M", "--rounds=1", *small)
-    run("bench topics", "--topics=10", "--rounds=1", *small)
-    run("bench scale", "--bytes=1M", "--topics=10", "--groups=1", *small)
+    run("bench", "--quick", "--dir", runner.folder, "library-read", "open-closed")
 
 
 def compare(page, runner):
     objects, printed = read_page(page)
     found, seen = list(runner.found), {}
-    benchmarks = {command for command in printed if QUICK and command.startswith("bench")}
-    unseen = UNSEEN | benchmarks | {name for command in benchmarks for name in printed[command]}
     for command in re.findall(r"^  (\S+(?: \S+)?)  ", runner.listing, re.M):
         if command not in printed and command not in NOTHING:
             found.append(f"the page has no object from `{command}`")
-        if command in printed and command not in runner.outputs and command not in {"bench mount", "bench peers", "bench kafka", "bench space"} | unseen:  # which want what may be missing
+        if command in printed and command not in runner.outputs and command not in UNSEEN:
             found.append(f"`{command}` printed nothing")
     for command, things in runner.outputs.items():
         names = printed.get(command, []) + (printed.get("check", []) if command.startswith("check") else [])
@@ -297,7 +278,7 @@ def compare(page, runner):
         missing = [key for key in fields if key not in seen.get(name, set())]
         if name in ("error", "cursor", "header", "appended", "consumer", "holder", "worker", "node", "cluster topic", "shard", "copy", "recovered group", "mount side", "imported", "left out"):  # within others, whose types were compared; wants a mount
             continue
-        if missing and name not in unseen:
+        if missing and name not in UNSEEN:
             found.append(f"no '{name}' was seen with {missing}")
     return found
 
