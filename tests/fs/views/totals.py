@@ -63,7 +63,8 @@ class Options(TotalTest):
         self.assertEqual(self.metric("limit_bytes", "hub"), 2 * MIB)
         self.assertEqual((self.mnt / "hub/quiet").read_text(), "1\n2\n")
         self.assertTrue((self.mnt / "hub/flood").read_text().endswith("\nnewest\n"))
-        note = "'hub' has reached its total of 2 MiB, so the total and not the age limits its largest topics; 'hub/flood'"
+        note = ("'hub' has reached its total of 2 MiB, so the total and not the age limits its largest topics; "
+                "'hub/flood' keeps about")
         self.assertEqual((self.mnt / ".walrus/errors").read_text().count(note), 1)
         wait_until(lambda: (self.status() or {}).get("budget_notes", {}).get("rows"), "the status page has a note")
         self.assertIn(note, self.status()["budget_notes"]["rows"][0]["reason"])
@@ -75,8 +76,9 @@ class Options(TotalTest):
         self.succeed("topic", "create", "--queue", "./mnt/hub/jobs")
         self.succeed("topic", "config", "./mnt/hub/jobs", "sync=none")
         self.append("hub/jobs", noise(3 * MIB))
-        wait_until(lambda: "'hub' exceeds its total of 2 MiB, because unfinished jobs or dead letters stay, most of them "
-                   "in 'hub/jobs'" in (self.mnt / ".walrus/errors").read_text(), "a note names the queue")
+        note = ("'hub' exceeds its total of 2 MiB, because unfinished jobs or dead letters stay, most of them in "
+                "'hub/jobs'")
+        wait_until(lambda: note in (self.mnt / ".walrus/errors").read_text(), "a note names the queue")
         self.assertEqual(json.loads(self.succeed("topic", "info", "--json", "./mnt/hub/jobs"))["first_sequence"], 0)
 
     def test_a_topic_cannot_have_one(self):
