@@ -45,6 +45,17 @@ class Page(Viewer, StagedTest):
         self.assertEqual(browser.value("String(getSelection())"), f"walrus -D {self.log} group describe default")
         self.assert_clean()
 
+    def test_a_total_shows_its_use_and_what_exceeds_it(self):
+        (self.mnt / "hub").mkdir()
+        self.succeed("topic", "config", "hub/", "retention=total:1K")
+        self.fill("hub/web", 2)
+        self.browser.resize(360, 800)
+        self.visit()
+        self.browser.await_text("#budgets", "hub\ttotal exceeded\t4.0 KiB\t1.0 KiB")
+        self.browser.await_text("#attention", "'hub' exceeds its total of 1 KiB, because each topic keeps its newest")
+        self.assertEqual(self.browser.value("document.documentElement.scrollWidth"), 360)
+        self.assert_clean()
+
     def test_names_stay_text(self):
         self.fill(MARKUP + "w" * 150, 2)
         self.succeed("group", "create", MARKUP)
