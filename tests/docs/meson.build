@@ -2,13 +2,13 @@
 example_pages = {
   'README': 7,
   'docs/cluster': 7,
-  'docs/cookbook': 5,
+  'docs/cookbook': 7,
   'docs/credentials': 3,
   'docs/durability': 11,
   'docs/files': 12,
   'docs/guide-cluster': 11,
   'docs/guide-jobs': 13,
-  'docs/guide-logs': 10,
+  'docs/guide-logs': 7,
   'docs/jobs': 14,
   'docs/kafka': 4,
   'docs/man/walrus-json.7': 2,
@@ -19,8 +19,8 @@ example_pages = {
   'docs/running': 6,
   'docs/security': 1,
   'docs/tcp-protocol': 1,
-  'docs/troubleshooting': 3,
-  'docs/tutorial': 21,
+  'docs/troubleshooting': 2,
+  'docs/tutorial': 8,
   'docs/upgrading': 2,
 }
 page_environment = {'WALRUS': walrus_tool.full_path(), 'WALRUSFS': walrusfs.full_path()}
