@@ -42,14 +42,15 @@ as soon as you may. With *-q*, a selected line gives the exit code 0 even after 
 With *--records*, a line with a time and the lines without one after it form a record, such as a message and its stack trace. A
 record matches if one of its lines does. *-c*, *-m* and *--last* count records. *--since* and *--until* keep a record whole if
 one of its lines is in the period, and *--merge* goes by its first line. A record ends with its topic, at damage, or after 4 MiB.
-Lines that belong to no record are selected one by one, so a topic without times is searched as usual.
+Lines that belong to no record are selected one by one, so a topic without times is searched as usual. syslog and container
+runtimes put a time before every line, so use *-A* for their stack traces.
 
 *--follow* prints a record as soon as its lines so far select it, and its later lines as they come. So with *-v*, it prints a
 record whose only match is written later.
 
 # TIMES IN LINES
 
-A line has a time if it begins in one of these ways. A date anywhere else is part of the message.
+A line has a time if it begins in one of these ways, with or without colours. A date anywhere else is part of the message.
 
 ```
 2026-01-31T10:00:00.5+01:00                    RFC 3339, RFC 5424 after <13>1, CRI

@@ -13,6 +13,8 @@
 /* Later times do not fit into 63 bits of nanoseconds. */
 static constexpr int LAST_YEAR = 2261;
 
+static constexpr char ESCAPE = '\33';
+
 /* The rest of the line. A take_*() function that fails may have consumed some, so callers that go on pass a copy. */
 struct text {
     const char *at, *end;
@@ -146,13 +148,23 @@ static bool has_decimal_comma(const struct text *text)
     return (digits == 3 || digits == 6 || digits == 9) && !ends_like_a_column;
 }
 
+/* 09, or 9 with or without a space before it, as MariaDB writes it. */
+static inline bool take_hour(struct text *text, int *hour)
+{
+    if (take_digits(text, 2, hour)) {
+        return true;
+    }
+    (void)take(text, ' ');
+    return take_digits(text, 1, hour);
+}
+
 /* 10:00:00, 10:00:00.5 or 10:00:00,500 */
 static bool take_clock(struct text *text, struct line_stamp *stamp)
 {
     int hour;
     int minute;
     int second;
-    if (!take_digits(text, 2, &hour) || !take(text, ':') || !take_digits(text, 2, &minute) || !take(text, ':') ||
+    if (!take_hour(text, &hour) || !take(text, ':') || !take_digits(text, 2, &minute) || !take(text, ':') ||
         !take_digits(text, 2, &second) || is_digit(peek(text, 0))) {
         return false;
     }
@@ -516,13 +528,8 @@ static bool is_logfmt(struct text text, struct line_stamp *stamp)
     }
 }
 
-bool line_stamp_find(const char *line, size_t length, struct line_stamp *stamp)
+static bool is_any_form(struct text text, struct line_stamp *stamp)
 {
-    if (length == 0 || line[0] == '\t') {
-        return false;
-    }
-    struct text text = {line, line + length};
-    (void)take_literal(&text, "\xef\xbb\xbf"); /* the byte order mark that some programs begin a file with */
     const char first = peek(&text, 0);
     if (first == '{') {
         return is_json(text, stamp);
@@ -533,4 +540,45 @@ bool line_stamp_find(const char *line, size_t length, struct line_stamp *stamp)
     return is_rfc3339_or_bracketed(text, stamp) || is_syslog(text, stamp) || is_apache_error(text, stamp) ||
            is_klog(text, stamp) || is_level_and_date(text, stamp) || is_logfmt(text, stamp) ||
            is_common_log(text, stamp);
+}
+
+/* Takes ESC [ 1;31 m, or the like. */
+static bool take_colour(struct text *text)
+{
+    if (peek(text, 0) != ESCAPE || peek(text, 1) != '[') {
+        return false;
+    }
+    size_t length = 2;
+    while (is_digit(peek(text, length)) || peek(text, length) == ';') {
+        length++;
+    }
+    if (peek(text, length) != 'm') {
+        return false;
+    }
+    text->at += length + 1;
+    return true;
+}
+
+/* A program that colours its time or its level also puts codes between the parts of a form. */
+static bool is_coloured_form(struct text text, struct line_stamp *stamp)
+{
+    char plain[256];
+    size_t length = 0;
+    while (text.at < text.end && length < sizeof plain) {
+        if (!take_colour(&text)) {
+            plain[length++] = *text.at++;
+        }
+    }
+    return length > 0 && plain[0] != '\t' && is_any_form((struct text){plain, plain + length}, stamp);
+}
+
+bool line_stamp_find(const char *line, size_t length, struct line_stamp *stamp)
+{
+    if (length == 0 || line[0] == '\t') {
+        return false;
+    }
+    struct text text = {line, line + length};
+    (void)take_literal(&text, "\xef\xbb\xbf"); /* the byte order mark that some programs begin a file with */
+    const bool is_coloured = peek(&text, peek(&text, 0) == '[') == ESCAPE;
+    return is_coloured ? is_coloured_form(text, stamp) : is_any_form(text, stamp);
 }

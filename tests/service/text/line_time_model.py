@@ -24,7 +24,7 @@ FIELDS = ["time", "ts", "t", "@t", "timestamp", "Timestamp", "@timestamp", "date
           "time_local", "time_iso8601", "__REALTIME_TIMESTAMP"]
 
 MONTH = f"(?P<name>{'|'.join(MONTHS)})"
-CLOCK = r"(?P<H>\d\d):(?P<M>\d\d):(?P<S>\d\d)(?!\d)(?P<fraction>\.\d+|,(?:\d{3}){1,3}(?=[^\d,.\r]))?"
+CLOCK = r"(?P<H>[ \d]?\d):(?P<M>\d\d):(?P<S>\d\d)(?!\d)(?P<fraction>\.\d+|,(?:\d{3}){1,3}(?=[^\d,.\r]))?"
 OFFSET = r"[+-](?:[01]\d|2[0-3])(?::?[0-5]\d|(?!:\d))(?!\d)"
 ZONE = (rf"(?P<zone>(?: ?UTC| ?GMT|[Zz])(?:{OFFSET}|(?![A-Za-z]))|{OFFSET}|"
         r" [+-](?:0\d|1[0-4]):?(?:00|15|30|45)(?!\d))?")
