@@ -219,6 +219,21 @@ void intake_pass(struct intake *intake, struct intake_lane *lane)
     feed_note_empty(lane->place);
 }
 
+/* A topic gets logged times with its first such line, which may come after the lane was opened. */
+static void notice_logged_times(struct intake_lane *lane, const struct walrus_entries *entries)
+{
+    struct entry_printer *printer = &lane->printer;
+    struct walrus_topic_info info;
+    bool would_differ = false;
+
+    if (printer->has_logged_times || (!printer->json && printer->format == nullptr))
+        return;
+    for (size_t i = 0; i < entries->count && !would_differ; i++)
+        would_differ = walrus_entry_logged_ns(&entries->items[i]) != entries->items[i].time_ns;
+    if (would_differ && service_topic_info(lane->topic, &info, nullptr) == WALRUS_OK)
+        printer->has_logged_times = info.has_logged_times;
+}
+
 enum walrus_code intake_take(struct intake *intake, struct intake_lane *lane, uint64_t most,
                              struct walrus_entries *entries, struct walrus_error *error)
 {
@@ -235,6 +250,7 @@ enum walrus_code intake_take(struct intake *intake, struct intake_lane *lane, ui
         return WALRUS_OK;
     }
     check_missed(intake, lane);
+    notice_logged_times(lane, entries);
     topic_sleep_note_look(contact_sleep(intake->contact), true);
     if (!intake->options->peek)
         return keep_order(intake, lane, entries, error);
