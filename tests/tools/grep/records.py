@@ -20,6 +20,7 @@ from support.remote_mount import credential, url_of
 
 EPISODES = int(os.environ.get("WALRUS_TEST_EPISODES", 64))
 RECORD_BYTES_MAX = 4 << 20
+FIRST_LOGGED = 1551693600
 STAMPS = ["2026-01-05 10:00:00,120 ", "Jan  5 10:00:00 ", "ts=1767603600 "]
 PATTERNS = ["", "missing", "ERROR", "rare", "frame 3$", "frame [0-9]*7$", "request [0-9]*42 ", "^Caused", "INFO"]
 
@@ -43,7 +44,7 @@ def some_lines(count):
 def records_of(lines):
     records, room = [], 0
     for line in lines:
-        has_time = line.text.startswith(tuple(STAMPS))
+        has_time = line.text.startswith((*STAMPS, "ts="))
         if has_time or room <= 0:
             records.append([])
         records[-1].append(line)
@@ -55,6 +56,8 @@ def expected(topics, pattern, options):
     """The exit code and the output. `topics` has the records of each name."""
     since, until = options.get("--since", 0), options.get("--until", 1 << 64)
     search = re.compile(pattern).search
+    if "--merge" in options:  # -m then takes the oldest
+        topics = {name: sorted(records, key=lambda record: record[0].time_ns) for name, records in topics.items()}
     found = {name: [record for record in records if any(since <= line.time_ns < until for line in record) and
                     any(search(line.text) for line in record) != ("-v" in options)][:options.get("-m")]
              for name, records in topics.items()}
@@ -146,6 +149,26 @@ class Records(unittest.TestCase):
 
     def test_without_a_daemon(self):
         self.compare_at_random(self.fill(), EPISODES)
+
+    def test_on_logged_times(self):
+        """Each log's clock jumps back now and then. No two records have the same time, so a merge has one order."""
+        logs = pathlib.Path(self.work, "logs")
+        logs.mkdir()
+        stretches = random.sample(range(500), 500)
+        for name, count in ("long", 20000), ("trimmed", 6000), ("short", 200):
+            lines, seconds = [], iter(())
+            for line in some_lines(count):
+                if line.startswith(tuple(STAMPS)):
+                    if not lines or random.random() < 0.003 or (second := next(seconds, None)) is None:
+                        seconds = iter(range(start := stretches.pop() * 10000, start + 9000))
+                        second = next(seconds)
+                    line = f"ts={FIRST_LOGGED + second} {line[line.index('request') - 6:].strip()}"
+                lines.append(line)
+            (logs / name).write_text("".join(line + "\n" for line in lines))
+        run(WALRUS, "copy", "--files", "--to", f"{self.work}/data", "--into", "logs", logs)
+        run(*self.walrus, "trim", "logs/trimmed", random.randrange(1, 3000))
+        self.compare_at_random({name: self.read_records(name) for name in ["logs/long", "logs/short", "logs/trimmed"]},
+                               EPISODES)
 
     def test_through_a_daemon(self):
         cluster, server = self.serve()
