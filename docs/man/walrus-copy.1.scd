@@ -63,6 +63,8 @@ of this command, so set TZ if the log has another. With *--arrival-time*, lines 
 - A line without a time has that of the line before it. At the start of a file, it has the first time that follows.
 - A time counts only if the line can have been written then: not after the file's last write, and at most 30 minutes before the
   copy last saw the file's end. So copy an old log as a file of its own, and do not append it to one that is being copied.
+- That limit is a day for lines that come late, as from a buffer or by rsync, if they are from after the file's earlier write.
+  They must state their zone, or the line before them must have been on time, because a wrong zone makes lines seem late too.
 - Any other line has the time of the file's last write.
 
 *grep*, *cat* and *tail* search, sort and print by these times, and find every line of a range, in whatever order the lines came.

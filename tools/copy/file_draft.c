@@ -39,6 +39,8 @@ void draft_stamp(struct ledger_row *row, const struct spot *spot, const struct f
     row->mark = *mark;
     row->uncounted = row->ahead.offset = 0;
     row->size = spot->file->status.size;
+    if (row->earlier_write_ns == 0)
+        row->earlier_write_ns = row->modified_ns;
     row->modified_ns = spot->file->status.modified_ns;
     row->is_finished = row->state >= ROW_COPY || row->size == 0;
 }

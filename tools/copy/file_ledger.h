@@ -63,6 +63,7 @@ struct ledger_row {
     size_t file;            /* its number in the listing of the last plan; 0: it was not there */
     unsigned page;          /* for file_store.c */
     uint64_t page_sum;
+    uint64_t earlier_write_ns; /* modified_ns before a plan changed it, until the file is read; or 0 */
 };
 
 /* What a plan notes about a log for the next plan. It is not stored. */

@@ -275,6 +275,15 @@ static void look_back(struct file_reader *reader, const struct file_mark *mark)
     }
 }
 
+bool file_may_be_late(struct file_reader *reader, const struct file_mark *mark, uint64_t earlier_write_ns)
+{
+    if (mark->offset > mark->start && mark->offset != reader->times->offset) {
+        look_back(reader, mark);
+        reader->times->offset = mark->offset;
+    }
+    return file_times_may_be_late(reader->times, earlier_write_ns, read_text(reader, mark->offset, LOOK_BACK_MIN));
+}
+
 size_t file_take_lines(struct file_reader *reader, struct file_mark *mark, uint64_t most, bool takes_rest,
                        struct copy_load *load)
 {

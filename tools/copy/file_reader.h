@@ -59,6 +59,9 @@ void file_mark_end(struct file_reader *reader, struct file_mark *mark, bool take
 size_t file_take_lines(struct file_reader *reader, struct file_mark *mark, uint64_t most, bool takes_rest,
                        struct copy_load *load);
 
+/* file_times_may_be_late() for the lines after the mark. */
+bool file_may_be_late(struct file_reader *reader, const struct file_mark *mark, uint64_t earlier_write_ns);
+
 /* Compares the first line and the last bytes before the mark. With `reads_all`, or if they are few, all of them. */
 enum file_fit file_compare(struct file_reader *reader, const struct file_mark *mark, bool reads_all);
 

@@ -178,6 +178,28 @@ static bool waits(struct route *route, uint64_t size)
     return monotonic_ms() < log->waits_ms + WAIT_MS;
 }
 
+/* Sets the limits for the times of the next lines. The row must still describe the file's earlier write. */
+static void begin_times(struct visit *visit, uint64_t now_ns)
+{
+    struct ledger_row *row = visit->row;
+    struct file_reader *reader = &visit->reader;
+    const uint64_t modified_ns = visit->file->status.modified_ns;
+    const uint64_t earlier_ns = row->earlier_write_ns != 0 ? row->earlier_write_ns : row->modified_ns;
+    /* A network file system may let a file grow without a new time, for as long as the writer has it open. */
+    const bool has_grown_later =
+        reader->unpacker == nullptr && row->seen_s * FILE_SECOND_NS > modified_ns + FILE_REST_NS;
+    const bool is_time_stuck = has_grown_later && modified_ns == earlier_ns;
+
+    row->earlier_write_ns = 0;
+    reader->times = &visit->route->file->times;
+    file_times_begin(reader->times, row->serial, is_time_stuck ? now_ns : modified_ns, row->seen_s);
+    const bool was_quiet = reader->times->earliest_ns > earlier_ns;
+    if (was_quiet && !is_time_stuck && reader->error == 0 && file_may_be_late(reader, &row->mark, earlier_ns)) {
+        row->seen_s = file_times_seen_if_late(reader->times, earlier_ns);
+        file_times_begin(reader->times, row->serial, modified_ns, row->seen_s);
+    }
+}
+
 /* `is_left` says that the writer has gone on with a later file. Sets *stops if the later files must wait. */
 static enum walrus_code send_file(struct visit *visit, bool is_left, bool *stops, struct walrus_error *error)
 {
@@ -194,10 +216,8 @@ static enum walrus_code send_file(struct visit *visit, bool is_left, bool *stops
 
     const bool has_grown = reader->size != status->size;
     reader->size = status->size;
-    if (route->takes_logged_times && !route->copier->keeps_arrival) {
-        reader->times = &log->times;
-        file_times_begin(reader->times, row->serial, status->modified_ns, row->seen_s);
-    }
+    if (route->takes_logged_times && !route->copier->keeps_arrival)
+        begin_times(visit, now_ns);
     visit->takes_rest = reader->unpacker != nullptr || (is_over && has_rested) ||
                         file_has_rested(status->modified_ns, now_ns, FILE_DAY_NS);
     /* On NFS, bytes that are still on their way read as zeros. */

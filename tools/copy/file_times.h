@@ -35,6 +35,15 @@ bool file_times_resume(struct file_times *times, struct walrus_slice earlier);
 /* Call it for each line in turn. */
 uint64_t file_times_next(struct file_times *times, const char *line, size_t length);
 
+/*
+ * True if the lines from the start of `text` on may have been held back since the file's earlier write, by a buffer or
+ * by rsync. False if they may only seem late, because they are in another zone. `times` must describe the lines before.
+ */
+bool file_times_may_be_late(const struct file_times *times, uint64_t earlier_write_ns, struct walrus_slice text);
+
+/* What takes the place of `seen_s` for such lines. */
+uint64_t file_times_seen_if_late(const struct file_times *times, uint64_t earlier_write_ns);
+
 /* True if the last stated time would count for a line that is written now. */
 bool file_times_are_current(const struct file_times *times);
 

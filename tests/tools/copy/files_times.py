@@ -14,6 +14,7 @@ import os
 import pathlib
 import random
 import re
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -208,6 +209,34 @@ def impossible_times():
     expect(min(times_of("arrival", "limits.log")) >= began, "--arrival-time has kept a stated time")
 
 
+def lines_that_come_late():
+    """The copy sees the ends of these files two hours after their last write."""
+    def local(time_ns):
+        return stamp(time_ns).removesuffix("Z")
+
+    now = time.time_ns() // SECOND * SECOND
+    quiet, held, hour = now - 7200 * SECOND, now - 5400 * SECOND, 3600 * SECOND
+    logs = {"buffered": ([local(quiet)], [local(held), local(now)], [held, now]),
+            "replaced": ([local(quiet)], [local(held), local(now)], [held, now]),
+            "was empty": ([], [stamp(held), stamp(now)], [held, now]),
+            "before the earlier write": ([stamp(quiet)], [stamp(quiet - hour)], [now]),
+            "another zone": ([local(quiet - hour)], [local(now - hour)], [now]),
+            "crash": ([stamp(quiet)], ["panic"], [now])}
+    os.mkdir("late")
+    for name, (old, _, _) in logs.items():
+        write(f"late/{name}", *old, written=quiet)
+    write("late/stuck", stamp(quiet), written=quiet)
+    copy("rules", "late")
+    for name, (_, new, _) in logs.items():
+        write(f"late/{name}", *new, written=now)
+    write("late/stuck", stamp(now), written=quiet)
+    os.rename(shutil.copy2("late/replaced", "by_rsync"), "late/replaced")
+    copy("rules", "late")
+    for name, (old, _, wanted) in logs.items():
+        same(name, times_of("rules", name)[len(old):], wanted)
+    same("a file that grows without a new time", times_of("rules", "stuck"), [quiet, now])
+
+
 def the_repeated_hour_over_two_runs():
     os.environ["TZ"] = "Europe/Berlin"
     zone, times = zoneinfo.ZoneInfo("Europe/Berlin"), range(1540684800 - 600, 1540684800 + 7800, 5)
@@ -218,6 +247,13 @@ def the_repeated_hour_over_two_runs():
     write("night.log", "", *lines[1200:])
     copy("rules", "night.log")
     same("the night", times_of("rules", "night.log"), [each * SECOND for each in times])
+
+    # The second line is held back, and the last comes in the second pass of the hour.
+    quiet = [times[0] - 20000, times[0] - 10000, times[0], times[0] + 6000]
+    for each, held in zip(quiet, [0, 5000, 0, 0]):
+        write("quiet.log", f"{datetime.fromtimestamp(each, zone):%F %T} a line", written=(each + held) * SECOND)
+        copy("rules", "quiet.log")
+    same("a quiet night", times_of("rules", "quiet.log"), [each * SECOND for each in quiet])
     os.environ["TZ"] = "UTC"
 
 
@@ -273,6 +309,20 @@ def followers(hub):
          [b"quoted", b"current"])
 
 
+def a_consumer_from_before_the_first_line(hub):
+    recent = (time.time_ns() // SECOND - 60) * SECOND
+    write("early.log", "plain")
+    copy(hub, "--arrival-time", "early.log")
+    with open("consumed", "wb") as consumed, \
+            running("-D", hub, "consume", "--follow", "-f", "%T %s\n", "early.log", stdout=consumed):
+        wait_until(lambda: b"plain" in pathlib.Path("consumed").read_bytes(), "the consumer runs")
+        write("early.log", f"{stamp(recent)} copied")
+        copy(hub, "early.log")
+        wait_until(lambda: b"copied" in pathlib.Path("consumed").read_bytes(), "the consumer has the copied line")
+    same("its times", [int(line.split()[0]) for line in pathlib.Path("consumed").read_bytes().splitlines()],
+         [times_of(hub, "early.log")[0] // 10**6, recent // 10**6])
+
+
 def two_backlogs(hub):
     """A rotation has the later lines, and the two topics take turns."""
     os.makedirs("two", exist_ok=True)
@@ -316,6 +366,7 @@ def times_travel():
         check_backlogs(hub, times, lines)
         walrus("-D", hub, "copy", "--to", "second", "two")
         followers(hub)
+        a_consumer_from_before_the_first_line(hub)
         walrus("-D", hub, "topic", "config", "two/b.log", "retention=age:30d")
         walrus("-D", hub, "topic", "config", "two/a.log", "retention=age:1s")
         wait_until(lambda: has_lines(hub, "two/a.log", 0), "the age limit has freed the other topic")
@@ -425,6 +476,7 @@ def main(mode):
         return
     lines_without_a_time()
     impossible_times()
+    lines_that_come_late()
     the_repeated_hour_over_two_runs()
     two_zones_in_one_file()
     times_travel()
