@@ -3,10 +3,10 @@
 
 expand.py WALRUS TEMPLATE [SCDOC]
 
-A line `@command NAME@` becomes words and options of a subcommand, as `walrus NAME --help` has them; `@usages@` the usage of those that the
-template has so; `@commands@` the list of all;
-`@markdown FILE@` a page of docs/, which is so kept in one place; `@synopsis@` and `@functions@` what the public headers
-declare and say of the functions in the section NAME, `@types NAME...@` of these structs and enums.
+A line `@command NAME@` becomes the text and options of a subcommand, as `walrus NAME --help` has them. `@usages@` becomes the
+usage of those subcommands, and `@commands@` the list of all. `@markdown FILE@` includes a page of docs/, which is so kept in one
+place. `@synopsis@` and `@functions@` become what the public headers declare and say of the functions in the section NAME, and
+`@types NAME...@` the same for these structs and enums.
 """
 import pathlib
 import re
@@ -145,7 +145,8 @@ def functions(headers, names):
 def types(headers, names):
     out = []
     for name in names:
-        out += [*(line for part in headers[name]["comment"] for line in (escape(part), "")), "```", headers[name]["text"], "```", ""]
+        out += [line for part in headers[name]["comment"] for line in (escape(part), "")]
+        out += ["```", headers[name]["text"], "```", ""]
     return out
 
 

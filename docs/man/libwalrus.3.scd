@@ -9,6 +9,7 @@ libwalrus - a message log engine: topics, batches, cursors, recovery
 *#include <walrus/walrus.h>*
 
 @markdown library.md@
+@markdown man/libwalrus.3.md@
 # UPGRADING FROM LIBWALRUS.SO.0
 
 Recompile a program that was linked with *libwalrus.so.0*. Until then it keeps using the old library, which can stay installed

@@ -119,7 +119,7 @@ def main():
         found += differences(declared, exported, node, static_names)
         if not re.search("__[at]san_", dump):  # a sanitizer has variables of its own
             found += [f"{name} is a variable of the whole process" for name in sorted(variables(dump) - set(VARIABLES))]
-        for list_name in ("docs/library.md", "debian/libwalrus1.symbols"):
+        for list_name in ("docs/man/libwalrus.3.md", "debian/libwalrus1.symbols"):
             text = (pathlib.Path(header_dir).parents[2] / list_name).read_text()
             listed = set(re.findall(r"\b(walrus_\w+)(?:\(\)|@)", text))
             found += [f"{list_name} and the headers differ in {name}" for name in sorted(listed ^ declared)]

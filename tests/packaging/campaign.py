@@ -95,7 +95,7 @@ def try_examples(machine):
     step("running.md: the examples")
     machine.sh("apt-get install python3-minimal libpython3-stdlib")
     machine.sh(f"WALRUS=/usr/bin/walrus WALRUSFS=/usr/bin/walrusfs python3 {SOURCES}/tests/docs/pages.py "
-               f"{SOURCES}/docs/running.md 6")
+               f"{SOURCES}/docs/running.md 5")
 
 
 def try_ordinary_user(machine):
