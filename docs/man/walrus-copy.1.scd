@@ -18,7 +18,7 @@ neither are deletions. An entry that is up to a minute older than the one before
 does an older one from before 2025.
 
 *--exclude* leaves out what a directory or a pattern would include. A GLOB without a slash is compared with each component of a
-name, and any other with the start of the name or of a file's path. The rotations of an excluded log are left out too.
+name, and any other with the start of the name or of a file's path. The rotations of an excluded name are left out too.
 
 If lines are gone before they were copied, the command says where, and how many if the source knows. It goes on, and a single run
 exits with 65.
@@ -35,16 +35,17 @@ is its content after unpacking. Five rules decide what is sent:
 . A file goes on in its first topic, under any name, while it begins with the bytes that were sent.
 . If it is gone or has other bytes, a new file that begins with them goes on in its place, as after gzip, copytruncate or rsync.
 . A copy is not sent: an archive, a _.tmp_, _.bak_ or _.backup_, or a rotation whose text is only the start of another file.
-. Any other file is sent from its start. It joins a log's topic if it has the log's name with _.N_, _.old_ or a date after it,
-  or a date before the extension; the rotations of svlogd, multilog and s6-log join _current_. Such a file, or the log's archive,
+. Any other file is sent from its start. It joins the topic of a log file if it has that name with _.N_, _.old_ or a date after
+  it, or a date before the extension; the rotations of svlogd, multilog and s6-log join _current_. Such a file, or its archive,
   needs no argument, unless it is from before the first start. All others get topics of their own, if an argument matches them.
-. What the files do not show is reported, and a single run exits with 65: a log that is gone or rewritten, a new file beside one
-  that was renamed outside rule 4, a short log that has the same bytes again or whose next file only begins alike, and an archive
-  that is cut short. A log that is gone or begun anew after an idle day fails no run, and neither does an empty lock file.
+. What the files do not show is reported, and a single run exits with 65: a log file that is gone or rewritten, a new file beside
+  one that was renamed outside rule 4, a short file that has the same bytes again or whose next file only begins alike, and an
+  archive that is cut short. A file that is gone or begun anew after an idle day fails no run, and neither does an empty lock
+  file.
 
-Rotated files are looked for in the log's directory and three levels below it, beside the target of a link, and in the _olddir_
-that _/etc/logrotate.conf_ or _/etc/logrotate.d_ gives at the start. They go by the dates in their names, or else by their
-numbers or times. Archives can be gzip or zstd, or need the programs *xz*, *bzip2* or *lz4*.
+Rotated files are looked for in the log file's directory and three levels below it, beside the target of a link, and in the
+_olddir_ that _/etc/logrotate.conf_ or _/etc/logrotate.d_ gives at the start. They go by the dates in their names, or else by
+their numbers or times. Archives can be gzip or zstd, or need the programs *xz*, *bzip2* or *lz4*.
 
 With *--from-end*, the command leaves out the lines that are there when an argument is first used for this target. Half a line
 waits for its newline, unless its file is rotated or has rested for a day. Zeros before a line are dropped, and a line of more
@@ -52,17 +53,17 @@ than 16 MiB becomes several entries. A file that is unreadable, binary, in UTF-1
 others go on. What a topic's name may not have, such as a first _@_, is written as %XX.
 
 The command syncs a file before it sends its lines. With *--follow*, it keeps a deleted file open until it has rested for ten
-seconds, or for ten minutes while the target is down. It says so if a log's rotation is out of its sight. Where inotify reports
+seconds, or for ten minutes while the target is down. It says so if a file's rotation is out of its sight. Where inotify reports
 nothing, as on NFS, it looks every two seconds.
 
 # TIMES OF LINES
 
 With *--files*, a line gets the time that it states, in one of the forms that *walrus-grep*(1) lists. Local times are in the zone
-of this command, so set TZ if the log has another. With *--arrival-time*, lines get the time of the copy instead.
+of this command, so set TZ if the file has another. With *--arrival-time*, lines get the time of the copy instead.
 
 - A line without a time has that of the line before it. At the start of a file, it has the first time that follows.
 - A time counts only if the line can have been written then: not after the file's last write, and at most 30 minutes before the
-  copy last saw the file's end. So copy an old log as a file of its own, and do not append it to one that is being copied.
+  copy last saw the file's end. So copy old lines as a file of their own, and do not append them to one that is being copied.
 - That limit is a day for lines that come late, as from a buffer or by rsync, if they are from after the file's earlier write.
   They must state their zone, or the line before them must have been on time, because a wrong zone makes lines seem late too.
 - Any other line has the time of the file's last write.
@@ -89,11 +90,11 @@ copy for good. A user who has only the mount gets no such group.
 
 A log without a daemon is opened twice a second. Other commands wait for it meanwhile, so mount or serve a log that has writers.
 
-The target has a hidden topic for each source, _DIRECTORY/copy:source.record_, or without *--into* _copy:HOST.record_. Its last entry
-says when the source was last heard from: a follower adds one every ten seconds, and a single run with *--into* adds one. A follower
-that meets another copy there also reports to _copy:source+ARGUMENT.record_, named after its first argument. Remove these topics
-when you retire a source or a copy. The first also remembers the first start, and which archives are dealt with. Leave the hidden
-topics _copy:ledger.\*.record_ alone while the copy is in use, because they hold a part of the ledger.
+The target has a hidden topic for each source, _DIRECTORY/copy:source.record_, or without *--into* _copy:HOST.record_. Its last
+entry says when the source was last heard from: a follower adds one every ten seconds, and a single run with *--into* adds one. A
+follower that meets another copy there also reports to _copy:source+ARGUMENT.record_, named after its first argument. Remove these
+topics when you retire a source or a copy. The first also remembers the first start, and which archives are dealt with. Leave the
+hidden topics _copy:ledger.\*.record_ alone while the copy is in use, because they hold a part of the ledger.
 
 # ROTATION
 

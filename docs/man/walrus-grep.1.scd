@@ -17,7 +17,8 @@ lines and a byte order mark, and a carriage return ends a pattern there. Other s
 reads each topic from its end. To number a line, *-n* must also read all earlier lines of its topic.
 
 With *--since* or *--until*, a topic that you name also stands for its rotated topics, even deleted ones that can still be
-restored. They come first, and share its count and its *-m*. If you name one of its rotations too, as with _app.log\*_, none is added.
+restored. They come first, and share its count and its *-m*. If you name one of its rotations too, as with _app.log\*_, none is
+added.
 
 A line that *walrus copy --files* has copied has the time that it states; see *walrus-copy*(1). *--merge* and *--last* sort such
 lines within a topic too, unless they are less than a minute out of order.
@@ -70,8 +71,8 @@ In JSON and logfmt, the first of these fields counts that has a date, or the sec
 since 1970: time, ts, t, @t, timestamp, Timestamp, @timestamp, datetime, asctime, timeMillis, time_local, time_iso8601 and
 \_\_REALTIME_TIMESTAMP. Nested objects do not count.
 
-A time is local unless it has an offset, Z, UTC or GMT. In the hour that repeats when summer time ends, the line before it decides.
-A date without a year gets the latest year that puts it at most a day after the file's last write.
+A time is local unless it has an offset, Z, UTC or GMT. In the hour that repeats when summer time ends, the line before it
+decides. A date without a year gets the latest year that puts it at most a day after the file's last write.
 
 # COMMANDS
 
