@@ -19,8 +19,7 @@ if scdoc.found()
     manual_pages += custom_target(page, output: page, input: page + '.scd', capture: true,
       command: [find_program('python3'), files('expand.py'), walrus_tool, '@INPUT@', scdoc], depends: walrus_bench,
       depend_files: files('declarations.py', 'expand.py', '../internals/format.md', '../library.md', 'libwalrus.3.md',
-        'walrus.1.md',
-        'walrus-cluster.1.md', 'walrus-serve.1.md', 'walrusfs.5.md', 'walrusfs.8.md', 'walrus-stat.1.md',
+        'walrus.1.md', 'walrus-cluster.1.md', 'walrus-serve.1.md', 'walrusfs.5.md', 'walrusfs.8.md', 'walrus-stat.1.md',
         'walrus-json.7.md', 'walrus-jobs.7.md', 'walrus-pipes.7.md', 'walrus-partitions.7.md') + public_headers,
       install: true, install_dir: get_option('mandir') / 'man' + page.split('.')[1])
   endforeach

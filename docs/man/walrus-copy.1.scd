@@ -135,6 +135,20 @@ You can give a copy further permissions. When the source loses one, the copy los
 that is still empty. That needs the right _admin_ on a
 server; without it, the topic waits until you have changed its mode there.
 
+# LIMITS
+
+The manual's page _limits.md_ has those that ordinary use can meet. These are rarer:
+
+- A short file that was only touched is reported, because the same bytes could hide lost lines. Leave it out with *--exclude*.
+- A short file that was replaced is reported, because it may be the service's next file with the same banner. Keep its rotations
+  beside it.
+- An edit can be noticed late. A file of over 64 KiB that has also grown is compared in full only when it has doubled, is rotated
+  or is idle for a day. So append corrections.
+- The hidden topics _copy:ledger.\*.record_ stay after a copied topic is deleted, because the command has no right to delete them.
+  They have no entries.
+- A user who has only the mount cannot see what an archive has replaced, so the command sends a rotated topic and its _.gz_ too.
+  Add *--exclude '\*.gz'*.
+
 # COMMANDS
 
 @command copy@

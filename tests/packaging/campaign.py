@@ -332,7 +332,7 @@ def try_pages(machines):
     for machine in machines:
         try_purge(machine)
     # tests/fs/process checks the options and stands in for Docker.
-    elsewhere = {"Options", "The image", "Mounting in a container"}
+    elsewhere = {"Options", "The image"}
     for page in (RUNNING, CLUSTER):
         expect(f"sections of {page.name} whose commands were not run", set(), page.unused - elsewhere)
 
