@@ -204,6 +204,11 @@ def impossible_times():
     copy("rules", "limits.log")
     same("the limits", times_of("rules", "limits.log"), [OLD, written, later, recent])
 
+    ahead = time.time_ns() + 100 * DAY
+    write("ahead.log", f"{stamp(ahead)} by a wrong clock", written=ahead)
+    copy("rules", "ahead.log")
+    expect(later <= times_of("rules", "ahead.log")[0] <= time.time_ns(), "a file of the future has kept its time")
+
     began = time.time_ns()
     copy("arrival", "--arrival-time", "limits.log")
     expect(min(times_of("arrival", "limits.log")) >= began, "--arrival-time has kept a stated time")

@@ -170,6 +170,14 @@ class Records(unittest.TestCase):
         self.compare_at_random({name: self.read_records(name) for name in ["logs/long", "logs/short", "logs/trimmed"]},
                                EPISODES)
 
+    def test_time_falls_within_a_record(self):
+        """A rotation has cut the record, so its second half has the time of the next one."""
+        lines = [f"ts={FIRST_LOGGED + 3600} failed", "\tat 1", "\tat 2", f"ts={FIRST_LOGGED} by a corrected clock"]
+        for name, part in ("app.1", lines[:2]), ("app", lines[2:]):
+            pathlib.Path(self.work, name).write_text("".join(line + "\n" for line in part))
+        run(WALRUS, "copy", "--files", "--to", f"{self.work}/data", f"{self.work}/app*")
+        self.assertEqual(self.grep("--merge", "", "app"), lines[3:] + lines[:3])
+
     def test_through_a_daemon(self):
         cluster, server = self.serve()
         ways = [self.walrus]
