@@ -5,6 +5,7 @@
 #include "base/bytes.h"
 #include "store/read/logged_index.h"
 #include "store/read/read.h"
+#include "store/read/read_packed.h"
 #include "store/read/seek.h"
 #include "store/topic/topic_faults.h"
 
@@ -93,6 +94,30 @@ static enum walrus_code take_damage(struct finder *finder, struct walrus_error *
     return code;
 }
 
+static void judge_time(struct finder *finder, uint64_t sequence, uint64_t time_ns)
+{
+    const uint64_t time_s = time_ns / LOGGED_SECOND_NS;
+    if (is_wanted(finder, time_ns))
+        add_piece(finder, (struct walrus_piece){sequence, sequence + 1, time_s, time_s});
+}
+
+/* As judge_entries(), but a pack has the times apart from the lines. False if it has judged no entry. */
+static bool judge_packed(struct finder *finder, uint64_t end, struct span_bounds *bounds)
+{
+    uint64_t times_ns[SPAN_ENTRIES];
+    const uint64_t from = finder->position.sequence;
+    const size_t count = read_packed_logged(finder->index.topic, from, min_u64(end - from, SPAN_ENTRIES), times_ns);
+    if (count == 0)
+        return false;
+    for (size_t i = 0; i < count; i++) {
+        span_bounds_add(bounds, times_ns[i]);
+        judge_time(finder, from + i, times_ns[i]);
+    }
+    finder->position = (struct walrus_position){.sequence = from + count};
+    finder->read_bytes += count * (RECORD_HEADER_BYTES + LOGGED_EXTENSION_BYTES);
+    return true;
+}
+
 /* Reads some of the entries before `end`, and adds them to `bounds`. */
 static enum walrus_code judge_entries(struct finder *finder, uint64_t end, struct span_bounds *bounds,
                                       struct walrus_error *error)
@@ -112,11 +137,9 @@ static enum walrus_code judge_entries(struct finder *finder, uint64_t end, struc
     for (size_t i = 0; i < finder->entries.count; i++) {
         const struct walrus_entry *entry = &finder->entries.items[i];
         const uint64_t time_ns = walrus_entry_logged_ns(entry);
-        const uint64_t time_s = time_ns / LOGGED_SECOND_NS;
         if (entry->sequence < end) /* a read goes on after entries that are gone */
             span_bounds_add(bounds, time_ns);
-        if (is_wanted(finder, time_ns))
-            add_piece(finder, (struct walrus_piece){entry->sequence, entry->sequence + 1, time_s, time_s});
+        judge_time(finder, entry->sequence, time_ns);
         finder->read_bytes += RECORD_HEADER_BYTES + entry->length;
     }
     return WALRUS_OK;
@@ -132,7 +155,7 @@ static enum walrus_code judge_span(struct finder *finder, uint64_t topic_end, st
     if (span_is_known(&stored) && judge_by_bounds(finder, &stored, end))
         return WALRUS_OK;
     while (code == WALRUS_OK && finder->position.sequence < end && !finder->is_stopped)
-        code = judge_entries(finder, end, &seen, error);
+        code = judge_packed(finder, end, &seen) ? WALRUS_OK : judge_entries(finder, end, &seen, error);
     if (!span_is_known(&stored) && atomic_load(&finder->index.topic->has_logged_times))
         logged_index_put(&finder->index, span, &seen);
     return code;

@@ -258,7 +258,7 @@ int frame_decode(struct frame_coder *coder, const struct frame_origin *origin, c
     return FRAME_MENDED;
 }
 
-/* Decoding only the stream */
+/* Decoding only a part */
 
 uint32_t frame_stream_entries_before(const struct frame_stream *stream, uint32_t size)
 {
@@ -322,6 +322,22 @@ int frame_decode_stream(struct frame_coder *coder, const struct frame_origin *or
         stream->bytes[size - 1] == delimiter && index_entries(stream, size) == stream->entry_count)
         stream->size = size;
     return 0;
+}
+
+size_t frame_decode_logged(struct frame_coder *coder, const struct frame_origin *origin, const struct pack_frame *frame,
+                           const uint8_t *stored, uint32_t index, size_t most, uint64_t *times_ns)
+{
+    if (index < frame->index || !has_sound_records(origin, frame, stored) || !prepare_to_decode(coder))
+        return 0;
+    struct frame_sections sections = {.record_count = load_le32(stored + AT_RECORD_COUNT)};
+    size_t filled = 0;
+    for (enum section_name name = SECTION_COLUMNS; name <= SECTION_METADATA; name++) {
+        uint8_t *to = coder->sections + filled;
+        sections.data[name] = to;
+        sections.bytes[name] = load_one_section(coder, frame, stored, name, to, FRAME_PLAIN_MAX - filled);
+        filled += sections.bytes[name];
+    }
+    return sections_read_logged(&sections, index - frame->index, most, times_ns);
 }
 
 bool frame_extract_stream(const struct frame_origin *origin, const struct pack_frame *frame, uint8_t *stored,

@@ -82,6 +82,13 @@ int frame_decode_stream(struct frame_coder *coder, const struct frame_origin *or
                         const uint8_t *stored, struct frame_stream *stream, size_t capacity);
 
 /*
+ * Decodes only the logged times of at most `most` entries, from the one with this index on, and returns their number.
+ * It trusts nothing in `stored`. Returns 0 if the frame is not sound, or has no step for that entry.
+ */
+size_t frame_decode_logged(struct frame_coder *coder, const struct frame_origin *origin, const struct pack_frame *frame,
+                           const uint8_t *stored, uint32_t index, size_t most, uint64_t *times_ns);
+
+/*
  * Moves the stream's section to the start of `stored`, without decoding it. Sets all of `stream` but its place.
  * Returns false if only frame_decode() can read or judge the frame.
  */

@@ -437,3 +437,44 @@ uint32_t sections_count_delimited(const struct frame_sections *sections)
     }
     return entries;
 }
+
+/* Passes over what the metadata has of a mark. False if the mark has an extension, or the metadata ends. */
+static bool skip_mark(struct input *metadata, unsigned shape)
+{
+    const unsigned kind = (shape & SHAPE_KIND_MASK) + 1;
+    size_t size = kind == RECORD_SHARED_COMMIT ? SHARED_COMMIT_BYTES - BATCH_COMMIT_BYTES : 0;
+    if (kind != RECORD_DURABLE_MARK && (shape & SHAPE_EXPLICIT))
+        size += BATCH_COMMIT_BYTES;
+    if ((shape & SHAPE_STEP) != 0 || size > bytes_left(metadata))
+        return false;
+    metadata->at += size;
+    return true;
+}
+
+size_t sections_read_logged(const struct frame_sections *sections, size_t skipped, size_t most, uint64_t *times_ns)
+{
+    const uint8_t *shapes = sections->data[SECTION_COLUMNS];
+    struct input metadata = whole_section(sections, SECTION_METADATA);
+    uint64_t time_ns = 0;
+    size_t count = 0;
+    if (sections->record_count > sections->bytes[SECTION_COLUMNS])
+        return 0;
+    for (uint32_t i = 0; i < sections->record_count && count < most; i++) {
+        uint64_t step;
+        if ((shapes[i] & SHAPE_KIND_MASK) != RECORD_ENTRY - 1) {
+            if (!skip_mark(&metadata, shapes[i]))
+                break;
+            continue;
+        }
+        if (!is_step(shapes[i]) || !take_varint(&metadata, &step))
+            break;
+        time_ns = walrus_logged_after(time_ns, step);
+        if (time_ns > INT64_MAX) /* which is no producer's time */
+            break;
+        if (skipped > 0)
+            skipped--;
+        else
+            times_ns[count++] = time_ns;
+    }
+    return count;
+}

@@ -53,4 +53,10 @@ bool sections_join(const struct record_origin *origin, const struct frame_sectio
  */
 uint32_t sections_count_delimited(const struct frame_sections *sections);
 
+/*
+ * Needs only the columns and the metadata. Gets the logged times of at most `most` entries after the first `skipped`,
+ * and returns their number. It stops at the first entry of the frame that has no step.
+ */
+size_t sections_read_logged(const struct frame_sections *sections, size_t skipped, size_t most, uint64_t *times_ns);
+
 #endif

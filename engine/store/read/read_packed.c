@@ -230,3 +230,42 @@ bool read_packed_frame(struct walrus_topic *topic, uint64_t offset, struct walru
     topic_block_release(topic, block);
     return is_copied;
 }
+
+/* ---- logged times ---- */
+
+static size_t read_logged_in(struct walrus_topic *topic, const struct block *block,
+                             const struct pack_contents *contents, uint64_t sequence, size_t most, uint64_t *times_ns)
+{
+    const uint64_t index = sequence - block->first_sequence;
+    const size_t after = LOWER_BOUND(i, contents->frame_count, contents->frames[i].index <= index);
+    struct frame_decoder *decoder = after > 0 ? frame_cache_take_decoder(block->pack->cache) : nullptr;
+    if (!decoder)
+        return 0;
+    const struct pack_place *place = &block->pack->place;
+    const struct pack_frame *frame = &contents->frames[after - 1];
+    struct walrus_frame stream = {.offset = block->first_offset + frame->stream_offset};
+    size_t count = 0;
+    if (io_read_padded(place->file, decoder->stored, frame->stored_bytes, place->segment_offset + frame->position) == 0)
+        count = frame_decode_logged(decoder->coder, &contents->origin, frame, decoder->stored, (uint32_t)index, most,
+                                    times_ns);
+    const bool has_stream = count > 0 && frame_extract_stream(&contents->origin, frame, decoder->stored, &stream);
+    frame_cache_give_decoder(block->pack->cache, decoder);
+    return has_stream && is_retained(topic, block, &stream) ? count : 0;
+}
+
+size_t read_packed_logged(struct walrus_topic *topic, uint64_t sequence, size_t most, uint64_t *times_ns)
+{
+    struct block *block = nullptr;
+    struct cached_part *index = nullptr;
+    uint64_t block_end = 0;
+    size_t count = 0;
+    if (topic->delimiter_bytes == 0 || !topic_find_block(topic, sequence, &block, &block_end))
+        return 0;
+    if (block->pack && pack_view_index(block->pack, true, &index) == 0) {
+        count = read_logged_in(topic, block, cached_part_bytes(index), sequence, min_u64(most, block_end - sequence),
+                               times_ns);
+        frame_cache_release(block->pack->cache, index);
+    }
+    topic_block_release(topic, block);
+    return count;
+}

@@ -1,4 +1,4 @@
-/* read_packed.h - reads the stream of a topic from packs without rebuilding their records. */
+/* read_packed.h - reads the stream or the logged times of a topic from packs, without rebuilding their records. */
 #ifndef WALRUS_STORE_READ_PACKED_H
 #define WALRUS_STORE_READ_PACKED_H
 
@@ -19,5 +19,11 @@ size_t read_packed_stream(struct walrus_topic *topic, struct walrus_position *po
 struct walrus_frame;
 bool read_packed_frame(struct walrus_topic *topic, uint64_t offset, struct walrus_frame *frame, void *buffer,
                        size_t size);
+
+/*
+ * Gets the logged times of some entries from `sequence` on, at most `most`, and returns their number. It decodes no
+ * payload. It stops before anything unusual too, and the caller then reads the entries.
+ */
+size_t read_packed_logged(struct walrus_topic *topic, uint64_t sequence, size_t most, uint64_t *times_ns);
 
 #endif

@@ -145,6 +145,26 @@ static void check_stream(const uint8_t *copy)
     free(stream);
 }
 
+/* The times that are decoded alone are those of the plain records. Returns their number. */
+static size_t check_logged(const uint8_t *copy, uint32_t skipped)
+{
+    uint64_t times_ns[8];
+    struct pack_frame indexed = frame;
+    struct record_header header = {0};
+    if (!record_header_decode(plain, origin.seed, &header))
+        return 0;
+    indexed.index = header.index;
+    indexed.stream_offset = header.stream_offset;
+    const uint32_t first = header.index + skipped;
+    const size_t count = frame_decode_logged(coder, &origin, &indexed, copy, first, 8, times_ns);
+    for (size_t at = 0, checked = 0; checked < count; at += record_total_bytes(&header)) {
+        assert_true(at < frame.plain_bytes && record_header_decode(plain + at, origin.seed, &header));
+        if (header.kind == RECORD_ENTRY && header.index >= first)
+            assert_int_equal(times_ns[checked++], load_le64(plain + at + RECORD_HEADER_BYTES + 8));
+    }
+    return count;
+}
+
 /* Decodes a copy of exactly the stored size, so that a sanitizer sees a read past it. */
 static int decode(size_t *wrong_byte)
 {
@@ -190,7 +210,38 @@ static void records_of_every_shape_come_back(void **state)
         for (uint64_t left = random_between(&source, 1, 60); left > 0; left--)
             add_random_record();
         assert_round_trip(METHOD_RECORDS);
+        (void)check_logged(stored, round % 4 / 2);
     }
+}
+
+static void logged_times_are_decoded_alone(void **)
+{
+    uint8_t body[SHARED_COMMIT_BYTES] = {};
+    begin(WALRUS_FRAMING_LINE);
+    origin.stores_steps = true;
+    for (unsigned i = 0; i < 6; i++) {
+        next.flags = RECORD_IN_BATCH;
+        next.extension_words = LOGGED_EXTENSION_BYTES / 8;
+        memset(body, 0, sizeof body);
+        walrus_logged_field_write(next.time_ns - random_below(&source, 1'000'000),
+                                  body + LOGGED_EXTENSION_BYTES - LOGGED_FIELD_BYTES);
+        add_record(RECORD_ENTRY, body, 4);
+        next.flags = next.extension_words = 0;
+        if (i % 2 == 0) /* the other commit marks are explicit */
+            put_commit(body);
+        if (i < 2)
+            add_record(RECORD_BATCH_COMMIT, body, BATCH_COMMIT_BYTES);
+        else if (i < 4)
+            add_record(RECORD_SHARED_COMMIT, body, SHARED_COMMIT_BYTES);
+        else
+            add_record(RECORD_DURABLE_MARK, body, 0);
+    }
+    add_batch_of_lines(3);
+    assert_round_trip(METHOD_RECORDS);
+    for (uint32_t skipped = 0; skipped < 10; skipped++)
+        assert_int_equal(check_logged(stored, skipped), 6 - min_u64(skipped, 6));
+    stored[frame.stored_bytes - 1] ^= 1;
+    assert_int_equal(check_logged(stored, 0), 0);
 }
 
 static void the_largest_frames_come_back(void **state)
@@ -365,6 +416,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(records_of_every_shape_come_back),
+        cmocka_unit_test(logged_times_are_decoded_alone),
         cmocka_unit_test(the_largest_frames_come_back),
         cmocka_unit_test(anything_but_whole_valid_records_comes_back_as_bytes),
         cmocka_unit_test(lines_and_their_marks_need_no_lengths_or_checksums),
