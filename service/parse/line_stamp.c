@@ -242,25 +242,30 @@ static bool date_exists(const struct line_stamp *stamp)
            stamp->day <= calendar_days_in_month(year, stamp->month);
 }
 
-/* Takes one of `names`, which have three letters each. Returns its number from 1, or 0. */
-static int take_name(struct text *text, const char *names)
+static bool take_weekday(struct text *text)
 {
-    if (text->end - text->at < 3 || *text->at < 'A' || *text->at > 'Z') {
-        return 0;
-    }
-    for (size_t i = 0; names[i] != '\0'; i += 3) {
-        if (memcmp(names + i, text->at, 3) == 0) {
-            text->at += 3;
-            return (int)(i / 3) + 1;
-        }
-    }
-    return 0;
+    return take_literal(text, "Mon") || take_literal(text, "Tue") || take_literal(text, "Wed") ||
+           take_literal(text, "Thu") || take_literal(text, "Fri") || take_literal(text, "Sat") ||
+           take_literal(text, "Sun");
 }
 
-static bool take_month(struct text *text, struct line_stamp *stamp)
+/* The sum of the last two letters tells which month it can be. */
+#define MONTH_KEY(second, third) (((unsigned)(second) + (unsigned)(third)) % 32)
+
+static inline bool take_month(struct text *text, struct line_stamp *stamp)
 {
-    stamp->month = take_name(text, "JanFebMarAprMayJunJulAugSepOctNovDec");
-    return stamp->month != 0;
+    static constexpr char names[] = "JanFebMarAprMayJunJulAugSepOctNovDec";
+    static constexpr uint8_t months[32] = {
+        [MONTH_KEY('a', 'n')] = 1, [MONTH_KEY('e', 'b')] = 2,  [MONTH_KEY('a', 'r')] = 3,  [MONTH_KEY('p', 'r')] = 4,
+        [MONTH_KEY('a', 'y')] = 5, [MONTH_KEY('u', 'n')] = 6,  [MONTH_KEY('u', 'l')] = 7,  [MONTH_KEY('u', 'g')] = 8,
+        [MONTH_KEY('e', 'p')] = 9, [MONTH_KEY('c', 't')] = 10, [MONTH_KEY('o', 'v')] = 11, [MONTH_KEY('e', 'c')] = 12};
+    const size_t month = text->end - text->at >= 3 ? months[MONTH_KEY(text->at[1], text->at[2])] : 0;
+    if (month == 0 || memcmp(text->at, names + 3 * (month - 1), 3) != 0) {
+        return false;
+    }
+    stamp->month = (int)month;
+    text->at += 3;
+    return true;
 }
 
 /* 2026-01-31T10:00:00Z or 2026/01/31 10:00:00 */
@@ -311,7 +316,7 @@ static bool is_syslog(struct text text, struct line_stamp *stamp)
 /* [Sat Jan 31 10:00:00.123456 2026] */
 static bool is_apache_error(struct text text, struct line_stamp *stamp)
 {
-    if (!take(&text, '[') || take_name(&text, "MonTueWedThuFriSatSun") == 0 || !take(&text, ' ') ||
+    if (!take(&text, '[') || !take_weekday(&text) || !take(&text, ' ') ||
         !take_syslog_date(&text, stamp)) {
         return false;
     }
@@ -537,7 +542,7 @@ static bool is_any_form(struct text text, struct line_stamp *stamp)
     if (is_digit(first)) {
         return is_rfc3339(text, stamp) || is_epoch_column(text, stamp) || is_common_log(text, stamp);
     }
-    return is_rfc3339_or_bracketed(text, stamp) || is_syslog(text, stamp) || is_apache_error(text, stamp) ||
+    return is_syslog(text, stamp) || is_rfc3339_or_bracketed(text, stamp) || is_apache_error(text, stamp) ||
            is_klog(text, stamp) || is_level_and_date(text, stamp) || is_logfmt(text, stamp) ||
            is_common_log(text, stamp);
 }

@@ -33,6 +33,8 @@ static int choose_year(struct line_times *times, const struct line_stamp *stamp,
         times->year_limit.for_seconds = written;
         times->year_limit.clock = clock;
         times->year_limit.year = parts.tm_year + 1900;
+        times->year_limit.month = parts.tm_mon + 1;
+        times->year_limit.day = parts.tm_mday;
     }
     int year = times->year_limit.year;
     while (stamp->day > calendar_days_in_month(year, stamp->month) ||
@@ -40,6 +42,24 @@ static int choose_year(struct line_times *times, const struct line_stamp *stamp,
         year--;
     }
     return year;
+}
+
+/* Most lines have the date of the one before. */
+static int64_t clock_of(struct line_times *times, const struct line_stamp *stamp, int64_t written)
+{
+    const bool has_year = stamp->kind != STAMP_NO_YEAR;
+    const int stated_year = has_year ? stamp->year : 0;
+    if (times->date.day == stamp->day && times->date.month == stamp->month && times->date.year == stated_year &&
+        times->date.for_seconds == written) {
+        return times->date.midnight_clock + stamp->seconds;
+    }
+    const int64_t clock = clock_in_year(stamp, has_year ? stamp->year : choose_year(times, stamp, written));
+    const bool year_depends_on_hour =
+        !has_year && stamp->month == times->year_limit.month && stamp->day == times->year_limit.day;
+    if (!year_depends_on_hour) {
+        times->date = (typeof(times->date)){written, stated_year, stamp->month, stamp->day, clock - stamp->seconds};
+    }
+    return clock;
 }
 
 /*
@@ -85,8 +105,7 @@ static uint64_t convert(struct line_times *times, const struct line_stamp *stamp
     if (stamp->kind == STAMP_EPOCH) {
         return nanoseconds(stamp->seconds, stamp->fraction_ns);
     }
-    const int year = stamp->kind == STAMP_NO_YEAR ? choose_year(times, stamp, written) : stamp->year;
-    const int64_t clock = clock_in_year(stamp, year);
+    const int64_t clock = clock_of(times, stamp, written);
     if (stamp->kind == STAMP_ZONED) {
         return nanoseconds(clock - stamp->seconds_east, stamp->fraction_ns);
     }

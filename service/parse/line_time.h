@@ -14,7 +14,7 @@ struct line_times {
     /* The time of the last line that had one, or 0. A caller that continues in the middle of a file may set it. */
     uint64_t previous_ns;
 
-    /* The rest only saves calls of localtime(3). A "clock" is a local date and time, counted as if it were UTC. */
+    /* The rest only saves work. A "clock" is a local date and time, counted as if it were UTC. */
     struct {
         int64_t from_clock, until_clock;
         int64_t first_east, second_east; /* they differ if the local clock shows these times twice */
@@ -22,8 +22,13 @@ struct line_times {
     struct {
         int64_t for_seconds; /* the last write that the others belong to */
         int64_t clock;
-        int year; /* 0 until it is computed */
+        int year, month, day; /* of that clock; 0 until they are computed */
     } year_limit;
+    struct {
+        int64_t for_seconds;
+        int year, month, day; /* as a line has stated them; the year is 0 if it has stated none */
+        int64_t midnight_clock;
+    } date;
 };
 
 /* True if line_time_read() finds a time in the line. It depends on nothing but the line. */
