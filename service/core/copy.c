@@ -17,6 +17,8 @@
 #define PACKED_BYTES_MAX ((size_t)16 << 20) /* so that a small request cannot make a server allocate much */
 #define PACK_LEVEL 1
 
+constexpr uint8_t ONE_BYTE_MAX = 0x7f; /* of a varint */
+
 /* ---- the sender ---- */
 
 void copy_load_clear(struct copy_load *load)
@@ -28,12 +30,21 @@ void copy_load_clear(struct copy_load *load)
     buffer_clear(&load->bytes);
 }
 
+/* Most numbers of a line take one byte, and a call for each would cost more than the line's bytes. */
+static inline void put_number(struct buffer *column, uint64_t value)
+{
+    if (value <= ONE_BYTE_MAX && column->length < column->capacity)
+        column->bytes[column->length++] = (uint8_t)value;
+    else
+        wire_put_varint(column, value);
+}
+
 static void add_with_metadata(struct copy_load *load, const struct walrus_entry *entry, struct walrus_slice metadata)
 {
-    wire_put_varint(&load->times, entry->time_ns - load->last_ns);
-    wire_put_varint(&load->lengths, 2 * (uint64_t)entry->length + (metadata.length > 0));
+    put_number(&load->times, entry->time_ns - load->last_ns);
+    put_number(&load->lengths, 2 * (uint64_t)entry->length + (metadata.length > 0));
     if (metadata.length > 0) {
-        wire_put_varint(&load->lengths, metadata.length);
+        put_number(&load->lengths, metadata.length);
         buffer_append(&load->bytes, metadata.data, metadata.length);
     }
     buffer_append(&load->bytes, entry->data, entry->length);
@@ -52,10 +63,10 @@ void copy_load_add_logged(struct copy_load *load, const struct walrus_entry *ent
         add_with_metadata(load, entry, (struct walrus_slice){field, sizeof field});
         return;
     }
-    wire_put_varint(&load->times, entry->time_ns - load->last_ns);
-    wire_put_varint(&load->times, step);
-    wire_put_varint(&load->lengths, 2 * (uint64_t)entry->length + 1);
-    wire_put_varint(&load->lengths, 0);
+    put_number(&load->times, entry->time_ns - load->last_ns);
+    put_number(&load->times, step);
+    put_number(&load->lengths, 2 * (uint64_t)entry->length + 1);
+    put_number(&load->lengths, 0);
     buffer_append(&load->bytes, entry->data, entry->length);
     load->last_ns = entry->time_ns;
     load->logged_ns = logged_ns;
@@ -226,6 +237,14 @@ void copy_measure(const struct mutation *copy, uint64_t *entry_count, uint64_t *
         *bytes += *entry_count * LOGGED_EXTENSION_BYTES;
 }
 
+static inline uint64_t take_number(struct wire_reader *column)
+{
+    if (column->left == 0 || *column->at > ONE_BYTE_MAX)
+        return wire_varint(column);
+    column->left--;
+    return *column->at++;
+}
+
 /*
  * `slices` has room for the payloads and then the metadata. `fields` has room for the logged times, or is null if there
  * are none. False if the columns are malformed.
@@ -237,13 +256,13 @@ static bool read_columns(struct wire_reader bytes, size_t count, struct walrus_s
     struct wire_reader times = reader_of(wire_block(&bytes));
     struct wire_reader lengths = reader_of(wire_block(&bytes));
     for (size_t i = 0; i < count; i++) {
-        const uint64_t twice = wire_varint(&lengths);
-        const uint64_t metadata_bytes = twice % 2 != 0 ? wire_varint(&lengths) : 0;
-        times_ns[i] = (i > 0 ? times_ns[i - 1] : 0) + wire_varint(&times);
+        const uint64_t twice = take_number(&lengths);
+        const uint64_t metadata_bytes = twice % 2 != 0 ? take_number(&lengths) : 0;
+        times_ns[i] = (i > 0 ? times_ns[i - 1] : 0) + take_number(&times);
         slices[count + i] = (struct walrus_slice){wire_take(&bytes, metadata_bytes), metadata_bytes};
         slices[i] = (struct walrus_slice){wire_take(&bytes, twice / 2), twice / 2};
         if (fields != nullptr && twice % 2 != 0 && metadata_bytes == 0) {
-            logged_ns = walrus_logged_after(logged_ns, wire_varint(&times));
+            logged_ns = walrus_logged_after(logged_ns, take_number(&times));
             walrus_logged_field_write(logged_ns, fields + i * LOGGED_FIELD_BYTES);
             slices[count + i] = (struct walrus_slice){fields + i * LOGGED_FIELD_BYTES, LOGGED_FIELD_BYTES};
         }
