@@ -3,9 +3,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include <walrus/walrus_logged.h>
+
 #include "base/bytes.h"
 #include "base/checksum.h"
 #include "base/error.h"
+#include "format/metadata.h"
 #include "format/record_header.h"
 #include "store/state/log_state.h"
 #include "store/topic/eras.h"
@@ -21,31 +24,55 @@ static bool takes_runs(const struct walrus_topic *topic, const struct walrus_cop
            eras_last(topic) == 0 && !append_checks_ids(topic);
 }
 
+/* Any other metadata can matter to jobs, and the log's first must be announced in its catalog. */
+static bool fits_run(const struct walrus_copies *copies, size_t i, bool log_has_metadata)
+{
+    return copies->metadata[i].length == 0 || (copies->has_logged_times && log_has_metadata &&
+                                               walrus_logged_field_read(copies->metadata[i], &(uint64_t){}));
+}
+
+/* As metadata_store(), and returns the checksum. It does not read back what it has written, which would stall. */
+static inline uint32_t store_logged_time(const uint8_t *field, uint8_t *extension)
+{
+    const uint64_t words[] = {load_le64(field) << 8 * (LOGGED_EXTENSION_BYTES - LOGGED_FIELD_BYTES),
+                              load_le64(field + LOGGED_HEAD_BYTES)};
+    uint32_t crc = 0;
+    for (size_t i = 0; i < 2; i++) {
+        store_le64(extension + 8 * i, words[i]);
+        crc = crc32c_4(crc32c_4(crc, (uint32_t)words[i]), (uint32_t)(words[i] >> 32));
+    }
+    return crc;
+}
+
 /* Returns the size of the records, and moves `end` past them. It moves the topic's time too. Needs append_lock. */
 static size_t encode(struct walrus_topic *topic, const struct walrus_copies *copies, size_t first, uint8_t *records,
                      struct topic_end_of_stream *end)
 {
     const struct block *block = topic->writer.tail;
+    const bool has_metadata = catalog_has(&topic->log->catalog, FORMAT_METADATA);
     size_t size = 0;
-    for (size_t i = first; i < copies->count && copies->metadata[i].length == 0; i++) {
+    for (size_t i = first; i < copies->count && fits_run(copies, i, has_metadata); i++) {
         const struct walrus_slice entry = copies->entries[i];
-        const size_t need = record_bytes(entry.length);
+        const size_t extension = metadata_extension_bytes(copies->metadata[i]);
+        const size_t need = record_bytes(extension + entry.length);
         topic->writer.append_ns = copies->times_ns[i];
         if (copies->times_ns[i] < end->time_ns || size + need > RUN_BYTES_MAX || !topic_tail_takes(topic, size + need))
             break;
+        uint8_t *body = records + size + RECORD_HEADER_BYTES;
+        store_le64(records + size + need - RECORD_ALIGNMENT, 0); /* the padding */
+        const uint32_t crc = extension > 0 ? store_logged_time(copies->metadata[i].data, body) : 0;
         const struct record_header header = {
-            .payload_crc = crc32c(0, entry.data, entry.length),
+            .payload_crc = crc32c_copy(crc, body + extension, entry.data, entry.length),
             .payload_bytes = (uint32_t)entry.length,
             .index = (uint32_t)(end->sequence - block->first_sequence),
             .stream_offset = (uint32_t)(end->offset - block->first_offset),
             .kind = RECORD_ENTRY,
+            .flags = extension > 0 ? RECORD_HAS_METADATA : 0,
+            .extension_words = (uint16_t)(extension / 8),
             .durable_lag = record_lag_encode(end->sequence, topic->durable_sequence),
             .time_ns = copies->times_ns[i],
         };
-        store_le64(records + size + need - RECORD_ALIGNMENT, 0); /* the padding */
         record_header_encode(&header, block->seed, records + size);
-        if (entry.length > 0)
-            memcpy(records + size + RECORD_HEADER_BYTES, entry.data, entry.length);
         size += need;
         *end = (struct topic_end_of_stream){end->sequence + 1, end->offset + entry.length + topic->delimiter_bytes,
                                             header.time_ns};
@@ -81,7 +108,7 @@ enum walrus_code copy_run_append(struct walrus_topic *topic, struct walrus_copie
 {
     struct append_turn turn;
     *pending = (struct walrus_pending){0};
-    if (first + 1 == copies->count || copies->metadata[first].length > 0)
+    if (first + 1 == copies->count || !fits_run(copies, first, true))
         return WALRUS_OK;
     enum walrus_code code = marker_await(&topic->log->marker, 0, error);
     if (code != WALRUS_OK || (code = append_begin(topic, APPEND_COPIES, true, &turn, error)) != WALRUS_OK)
