@@ -154,6 +154,11 @@ static enum walrus_code judge_span(struct finder *finder, uint64_t topic_end, st
     enum walrus_code code = WALRUS_OK;
     if (span_is_known(&stored) && judge_by_bounds(finder, &stored, end))
         return WALRUS_OK;
+    if (end % SPAN_ENTRIES != 0) {
+        const struct span_bounds begun = logged_index_get_begun(finder->index.topic, span);
+        if (begun.entry_count >= end % SPAN_ENTRIES && judge_by_bounds(finder, &begun, end))
+            return WALRUS_OK;
+    }
     while (code == WALRUS_OK && finder->position.sequence < end && !finder->is_stopped)
         code = judge_packed(finder, end, &seen) ? WALRUS_OK : judge_entries(finder, end, &seen, error);
     if (!span_is_known(&stored) && atomic_load(&finder->index.topic->has_logged_times))

@@ -103,6 +103,14 @@ enum walrus_code logged_index_begin(struct walrus_topic *topic, struct walrus_er
     return code;
 }
 
+struct span_bounds logged_index_get_begun(struct walrus_topic *topic, uint64_t span)
+{
+    pthread_mutex_lock(&topic->lock);
+    const struct begun_span begun = topic->begun_span;
+    pthread_mutex_unlock(&topic->lock);
+    return begun.span == span ? begun.bounds : (struct span_bounds){};
+}
+
 /* Adds the entries up to `end`, or as many as can be read without a gap. */
 static void read_bounds(struct walrus_topic *topic, uint64_t from, uint64_t end, struct span_bounds *bounds)
 {
@@ -120,21 +128,39 @@ static void read_bounds(struct walrus_topic *topic, uint64_t from, uint64_t end,
     walrus_entries_free(&entries);
 }
 
-/* Takes the times from the request where it has them, because that is faster than reading them back. */
-static struct span_bounds measure_span(struct walrus_topic *topic, uint64_t span, uint64_t first_sequence,
+/* Adds the entries that follow those of `bounds` in the span, as far as the request has their times. */
+static void add_from_request(struct span_bounds *bounds, uint64_t span, struct walrus_run stored,
+                             const struct walrus_slice *metadata)
+{
+    const uint64_t end = min_u64((span + 1) * SPAN_ENTRIES, stored.end);
+    uint64_t time_ns;
+    for (uint64_t sequence = span * SPAN_ENTRIES + bounds->entry_count;
+         sequence >= stored.first && sequence < end &&
+         walrus_logged_field_read(metadata[sequence - stored.first], &time_ns);
+         sequence++)
+        span_bounds_add(bounds, time_ns);
+}
+
+/* Reads back only the entries whose times neither this request nor earlier ones have shown, because that is slow. */
+static struct span_bounds measure_span(struct walrus_topic *topic, uint64_t span, struct walrus_run stored,
                                        const struct walrus_slice *metadata)
 {
     const uint64_t start = span * SPAN_ENTRIES;
-    struct span_bounds bounds = {};
-    uint64_t sequence = max_u64(start, first_sequence);
-    read_bounds(topic, start, sequence, &bounds);
-    for (uint64_t time_ns; sequence < start + SPAN_ENTRIES; sequence++) {
-        if (!walrus_logged_field_read(metadata[sequence - first_sequence], &time_ns))
-            break;
-        span_bounds_add(&bounds, time_ns);
-    }
-    read_bounds(topic, sequence, start + SPAN_ENTRIES, &bounds);
+    struct span_bounds bounds = logged_index_get_begun(topic, span);
+    read_bounds(topic, start + bounds.entry_count, stored.first, &bounds);
+    add_from_request(&bounds, span, stored, metadata);
+    read_bounds(topic, start + bounds.entry_count, start + SPAN_ENTRIES, &bounds);
     return bounds;
+}
+
+static void note_begun_span(struct walrus_topic *topic, struct walrus_run stored, const struct walrus_slice *metadata)
+{
+    const uint64_t span = stored.end / SPAN_ENTRIES;
+    struct begun_span begun = {span, logged_index_get_begun(topic, span)};
+    add_from_request(&begun.bounds, span, stored, metadata);
+    pthread_mutex_lock(&topic->lock);
+    topic->begun_span = begun;
+    pthread_mutex_unlock(&topic->lock);
 }
 
 /* An open removes any that this misses. */
@@ -149,19 +175,21 @@ void logged_index_add(struct walrus_topic *topic, const struct walrus_copies *co
 {
     const uint64_t end_span = copies->stored.end / SPAN_ENTRIES;
     uint64_t span = copies->stored.first / SPAN_ENTRIES;
-    if (span == end_span || !atomic_load(&topic->has_logged_times))
+    if (copies->stored.first == copies->stored.end || !atomic_load(&topic->has_logged_times))
         return;
     MUST(first + (copies->stored.end - copies->stored.first) <= copies->count);
     struct logged_index index = {topic};
     for (bool is_changed = false; span < end_span; span++) {
-        const struct span_bounds bounds = measure_span(topic, span, copies->stored.first, copies->metadata + first);
+        const struct span_bounds bounds = measure_span(topic, span, copies->stored, copies->metadata + first);
         is_changed |= set_span(&index, span, &bounds);
         if (is_changed && (span + 1 == end_span || (span + 1) % SPANS_PER_PAGE == 0)) {
             (void)put_page(&index, nullptr);
             is_changed = false;
         }
     }
-    remove_freed_pages(topic);
+    note_begun_span(topic, copies->stored, copies->metadata + first);
+    if (copies->stored.first / SPAN_ENTRIES < end_span)
+        remove_freed_pages(topic);
 }
 
 /* ---- opening ---- */

@@ -18,14 +18,6 @@ constexpr uint64_t SPAN_ENTRIES = 2048;
 constexpr uint64_t SPANS_PER_PAGE = 128; /* a page is one note */
 constexpr uint64_t LOGGED_SECOND_NS = 1'000'000'000;
 
-/* The logged times of some entries, in whole seconds. It starts as zeros. */
-struct span_bounds {
-    uint64_t entry_count;
-    uint64_t oldest_s;
-    uint64_t newest_s;
-    bool steps_back; /* an entry is much older than an earlier one */
-};
-
 static inline bool logged_steps_back(uint64_t newest_s, uint64_t next_s)
 {
     return next_s + ERA_STEP_NS / LOGGED_SECOND_NS < newest_s;
@@ -56,6 +48,9 @@ struct logged_index {
 };
 
 struct span_bounds logged_index_get(struct logged_index *index, uint64_t span);
+
+/* The bounds of the span's first entries, as far as copies have shown them since the open. They may have none. */
+struct span_bounds logged_index_get_begun(struct walrus_topic *topic, uint64_t span);
 
 /* Stores the bounds if they are those of the whole span. Two threads may undo each other's work, which costs only time.
  */

@@ -237,6 +237,20 @@ struct topic_letters {
     uint64_t checked_end; /* no retained entry before it is one */
 };
 
+/* The logged times of some entries, in whole seconds. It starts as zeros. */
+struct span_bounds {
+    uint64_t entry_count;
+    uint64_t oldest_s;
+    uint64_t newest_s;
+    bool steps_back; /* an entry is much older than an earlier one */
+};
+
+/* The first entries of a span that is not complete (read/logged_index.h). */
+struct begun_span {
+    uint64_t span;
+    struct span_bounds bounds;
+};
+
 struct walrus_topic {
     struct walrus_log *log;
     uint64_t id;
@@ -297,6 +311,7 @@ struct walrus_topic {
     _Atomic uint64_t slow_since_ns; /* and the monotonic clock's; 0: it does not. Read anywhere */
     struct topic_eras eras;
     _Atomic bool has_logged_times; /* read/logged_index.h; set before the first such entry, and never cleared */
+    struct begun_span begun_span;
     struct topic_sighting sighting;
     struct topic_age_cut age_cut;
     _Atomic uint64_t durable_sequence; /* changed under the lock, read anywhere; entries below survive power loss */

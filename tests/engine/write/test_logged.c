@@ -212,7 +212,9 @@ static void appends_and_searches_fill_the_index(void **state)
     temp_log_open(temp);
     struct walrus_topic *topic = line_topic(temp, "t");
     assert_false(info_of(topic).has_logged_times);
-    send_rising(topic, SPAN_ENTRIES * 3 / 2, START_NS);
+    send_rising(topic, SPAN_ENTRIES * 3 / 2 - 10, START_NS);
+    send_rising(topic, 10, START_NS + SECOND_NS);
+    assert_int_equal(logged_index_get_begun(topic, 1).entry_count, SPAN_ENTRIES / 2);
     walrus_topic_close(topic);
     reopen(temp);
     topic = line_topic(temp, "t");
