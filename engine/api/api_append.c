@@ -10,6 +10,7 @@
 
 #include "api/api_check.h"
 #include "api/api_room.h"
+#include "base/array.h"
 #include "base/error.h"
 #include "base/probes.h"
 #include "base/stamp.h"
@@ -518,12 +519,15 @@ enum walrus_code walrus_copy_append(struct walrus_topic *topic, struct walrus_co
     if (copies->has_logged_times && (code = begin_logged_times(topic, &own)) != WALRUS_OK)
         return topic_note_fault(topic, code, &own, error);
     /* With sync=each, all appends of the call share one sync. */
-    struct walrus_pending *waiting = malloc((copies->count + 1) * sizeof(*waiting));
+    struct walrus_pending *waiting = nullptr;
     size_t waiting_count = 0;
-    if (!waiting)
-        return error_system(error, -ENOMEM, "copy to '%s'", topic->name);
+    size_t waiting_capacity = 0;
     uint64_t time_ns = max_u64(at.floor_ns, 1);
     for (uint64_t first = at.copied - copies->copied, end; code == WALRUS_OK && first < copies->count; first = end) {
+        if (!ARRAY_RESERVE(&waiting, &waiting_capacity, waiting_count + 1)) {
+            code = error_system(&own, -ENOMEM, "copy to '%s'", topic->name);
+            break;
+        }
         const uint64_t before = copies->stored.end;
         struct room_wanted wanted = {0};
         do
