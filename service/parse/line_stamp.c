@@ -316,8 +316,7 @@ static bool is_syslog(struct text text, struct line_stamp *stamp)
 /* [Sat Jan 31 10:00:00.123456 2026] */
 static bool is_apache_error(struct text text, struct line_stamp *stamp)
 {
-    if (!take(&text, '[') || !take_weekday(&text) || !take(&text, ' ') ||
-        !take_syslog_date(&text, stamp)) {
+    if (!take(&text, '[') || !take_weekday(&text) || !take(&text, ' ') || !take_syslog_date(&text, stamp)) {
         return false;
     }
     stamp->kind = STAMP_LOCAL;
