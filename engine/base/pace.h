@@ -18,7 +18,7 @@ struct pace {
     uint64_t waited_ns; /* the time that does not count */
     uint64_t now_ns;    /* this clock at the last update */
     uint64_t total;     /* of `counts` */
-    uint32_t counts[PACE_TICKS];
+    uint64_t counts[PACE_TICKS];
 };
 
 static inline void pace_reset(struct pace *pace)
@@ -32,7 +32,7 @@ static inline uint64_t pace_update(struct pace *pace)
     uint64_t tick = pace->now_ns / pace->tick_ns;
     pace->now_ns = clock_monotonic_ns() - pace->waited_ns;
     while (tick < pace->now_ns / pace->tick_ns && pace->total > 0) {
-        uint32_t *count = &pace->counts[++tick % PACE_TICKS];
+        uint64_t *count = &pace->counts[++tick % PACE_TICKS];
         pace->total -= *count;
         *count = 0;
     }
@@ -45,11 +45,11 @@ static inline void pace_skip_wait(struct pace *pace)
     pace->waited_ns = clock_monotonic_ns() - pace->now_ns;
 }
 
-/* Counts one entry at the time of the last update. */
-static inline void pace_count(struct pace *pace)
+/* Counts entries at the time of the last update. */
+static inline void pace_count(struct pace *pace, uint64_t count)
 {
-    pace->counts[pace->now_ns / pace->tick_ns % PACE_TICKS]++;
-    pace->total++;
+    pace->counts[pace->now_ns / pace->tick_ns % PACE_TICKS] += count;
+    pace->total += count;
 }
 
 #endif

@@ -6,6 +6,8 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include <walrus/walrus_lines.h>
+
 #include "fs/helpers/output_probe.h"
 #include "fs/revive/ledger.h"
 #include "fs/state/caller_kind.h"
@@ -27,67 +29,86 @@ static bool is_name_stale(const struct batch_reader *reader, uint64_t now_ns)
     return reader->named_ns == 0 || now_ns - reader->named_ns > NAME_VALID_NS;
 }
 
-/* After an answer that fills its request, the kernel may ask for more in the same read(2), and that could wait. */
-static size_t reply_bytes(struct take_read read, size_t limit)
+/* The most that the reader gets of a batch with one read. */
+static size_t reply_bytes(const struct consuming *consuming, struct take_read read, bool is_first)
 {
+    const bool has_waited_for_commit = is_first && service_lookups_wait(consuming->fs->log);
+    const size_t limit = consuming->reader.writes_to_file && !has_waited_for_commit ? SIZE_MAX : PIPE_BUF;
+    /* After an answer that fills its request, the kernel may ask for more in the same read(2), and that could wait. */
     return read.size > 1 ? MIN(read.size - 1, limit) : 1;
 }
 
-/* The size of the batch if the reader is a cat. 0: one entry. */
+/* The size of the batch. 0: one entry. While the name is stale, it is the most that the reader may turn out to get. */
 static size_t wanted_bytes(struct open_file *file, struct take_read read, uint64_t now_ns)
 {
     struct batch_reader *reader = &file->consuming->reader;
     if (reader->thread_id != read.thread_id) {
         *reader = (struct batch_reader){.thread_id = read.thread_id};
     }
-    size_t bytes = read_pace_allow(&reader->pace, now_ns);
+    const bool is_stale = is_name_stale(reader, now_ns);
+    size_t bytes = read_pace_allow(&reader->pace, !reader->writes_to_file && !is_stale, now_ns);
     /* Without a delimiter, only the end of a read shows where an entry ends. */
     if (read.thread_id == 0 || read.size == 0 || !file->framing_is_final || file->delimiter_length == 0 ||
-        (!reader->reads_all && !is_name_stale(reader, now_ns))) {
+        (!reader->reads_all && !is_stale)) {
         return 0;
     }
     /* With -o revive, the ledger must hold the batch, so that a successor can repeat the answer. */
     return MIN(bytes, ledger_is_on() ? HANDOVER_BRIEF_BYTES : BATCH_BYTES_MAX);
 }
 
-static bool reads_all(struct fs *fs, struct batch_reader *reader, uint64_t now_ns)
+static void look_up_reader(struct fs *fs, struct batch_reader *reader, uint64_t now_ns)
 {
-    if (is_name_stale(reader, now_ns)) {
-        bool was_cat = reader->reads_all;
-        reader->reads_all = caller_reads_all(fs, reader->thread_id);
-        if (reader->reads_all != was_cat) { /* a cat never changes its output */
-            reader->writes_to_file = reader->reads_all && output_probe_is_file(reader->thread_id);
-        }
-        reader->named_ns = now_ns;
+    bool was_cat = reader->reads_all;
+    reader->reads_all = caller_reads_all(fs, reader->thread_id);
+    if (reader->reads_all != was_cat) { /* a cat never changes its output */
+        reader->writes_to_file = reader->reads_all && output_probe_is_file(reader->thread_id);
     }
-    return reader->reads_all;
+    reader->named_ns = now_ns;
 }
 
-/* Memory for a batch, or NULL if the file's user is near the buffer limit. consuming_unlocking() counts it. */
-static uint8_t *allocate(struct open_file *file, size_t bytes)
+static void free_spare_text(struct consuming *consuming)
 {
+    free(consuming->spare_text);
+    consuming->spare_text = nullptr;
+    consuming->spare_text_bytes = 0;
+}
+
+/* False without memory, or if the file's user is near the buffer limit. consuming_unlocking() counts the memory. */
+static bool reserve_spare_text(struct open_file *file, size_t bytes)
+{
+    struct consuming *consuming = file->consuming;
+    if (consuming->spare_text_bytes >= bytes) {
+        return true;
+    }
     if (!budget_take(&file->share, 2 * bytes)) {
-        return NULL;
+        return false;
     }
     budget_give_back(&file->share, 2 * bytes);
-    return malloc(bytes);
+    free_spare_text(consuming);
+    consuming->spare_text = malloc(bytes);
+    consuming->spare_text_bytes = consuming->spare_text != nullptr ? bytes : 0;
+    return consuming->spare_text != nullptr;
 }
 
-/* Turns the entries into one, which owns `memory`. False if they do not fit. */
-static bool join(struct open_file *file, struct walrus_entries *entries, uint8_t *memory, size_t bytes)
+/* Turns the entries into one. Their buffer and the spare text change places. False if they do not fit. */
+static bool join(struct open_file *file, struct walrus_entries *entries, size_t bytes)
 {
-    size_t length = consuming_shown_length_of_all(file, entries);
+    struct consuming *consuming = file->consuming;
+    uint8_t *const text = consuming->spare_text;
+    const size_t capacity = consuming->spare_text_bytes;
+    const size_t length = consuming_shown_length_of_all(file, entries);
     if (length > bytes) {
         return false;
     }
-    consuming_show_all(file, entries, (char *)memory);
-    file->consuming->batch = (struct batch){.is_joined = true, .count = entries->count};
-    free(entries->buffer);
-    entries->buffer = memory;
-    entries->buffer_capacity = bytes;
+    consuming_show_all(file, entries, (char *)text);
+    consuming->batch = (struct batch){.is_joined = true, .count = entries->count};
+    consuming->spare_text = entries->buffer;
+    consuming->spare_text_bytes = entries->buffer_capacity;
+    entries->buffer = text;
+    entries->buffer_capacity = capacity;
     entries->buffer_used = length;
     entries->count = 1;
-    entries->items[0].data = memory;
+    entries->items[0].data = text;
     entries->items[0].length = length - file->delimiter_length;
     return true;
 }
@@ -96,22 +117,19 @@ static bool join(struct open_file *file, struct walrus_entries *entries, uint8_t
 static enum walrus_code take_up_to(struct open_file *file, struct take_read read, size_t bytes,
                                    struct walrus_entries *entries, struct walrus_error *error)
 {
-    struct consumer *consumer = file->consuming->consumer;
+    struct consuming *consuming = file->consuming;
     const struct consumer_room room = {.bytes = read.size,
                                        .delimiter_length = file->delimiter_length,
-                                       .keeps = file->consuming->may_probe && file->consuming->last_end == 0};
-    uint8_t *memory = bytes > 0 ? allocate(file, bytes) : NULL;
-    if (memory == NULL) {
-        return consumer_send_one(consumer, room, read.may_wait, entries, error);
+                                       .keeps = consuming->may_probe && consuming->last_end == 0};
+    if (bytes == 0 || !reserve_spare_text(file, bytes)) {
+        return consumer_send_one(consuming->consumer, room, read.may_wait, entries, error);
     }
-    enum walrus_code code = consumer_send_batch(consumer, room, bytes, reply_bytes(read, PIPE_BUF), entries, error);
-    bool is_batch = code == WALRUS_OK && entries->count > 1;
-    if (is_batch && join(file, entries, memory, bytes)) {
-        return code;
+    const struct consumer_batch batch = {.bytes = bytes, .reply_bytes = reply_bytes(consuming, read, true)};
+    enum walrus_code code = consumer_send_batch(consuming->consumer, room, batch, read.may_wait, entries, error);
+    if (code == WALRUS_OK && entries->count > 1 && !join(file, entries, bytes)) {
+        return service_fail(error, WALRUS_E_IO, EIO, "cannot consume: the server sent more than was asked for");
     }
-    free(memory);
-    return is_batch ? service_fail(error, WALRUS_E_IO, EIO, "cannot consume: the server sent more than was asked for")
-                    : code;
+    return code;
 }
 
 enum walrus_code cat_batch_take(struct fs *fs, struct open_file *file, struct take_read read,
@@ -122,20 +140,30 @@ enum walrus_code cat_batch_take(struct fs *fs, struct open_file *file, struct ta
     size_t bytes = wanted_bytes(file, read, now_ns);
     file->consuming->batch = (struct batch){0};
     atomic_store_explicit(&file->consuming->answered, 0, memory_order_relaxed);
-    if (bytes > 0 && !read.may_wait) {
-        return WALRUS_E_WOULD_BLOCK;
+    if (bytes > 0 && is_name_stale(reader, now_ns)) {
+        if (!read.may_wait) {
+            return WALRUS_E_WOULD_BLOCK;
+        }
+        look_up_reader(fs, reader, now_ns);
+        bytes = wanted_bytes(file, read, now_ns);
     }
-    enum walrus_code code =
-        take_up_to(file, read, bytes > 0 && reads_all(fs, reader, now_ns) ? bytes : 0, entries, error);
+    enum walrus_code code = take_up_to(file, read, bytes, entries, error);
     if (code == WALRUS_OK && entries->count > 0) {
         plain_readers_took(file, read.thread_id, entries->items, MAX(file->consuming->batch.count, 1));
     } else if (code == WALRUS_OK) {
         read_pace_found_none(&reader->pace);
-        if (reader->reads_all) {
-            walrus_entries_free(entries); /* a cat that waits needs no memory for batches */
+        if (reader->reads_all) { /* a cat that waits needs no memory for batches */
+            walrus_entries_free(entries);
+            free_spare_text(file->consuming);
         }
     }
     return code;
+}
+
+bool cat_batch_is_by_taker(const struct open_file *file, pid_t thread_id)
+{
+    const struct consuming *consuming = file->consuming;
+    return consuming->batch.is_joined && thread_id == consuming->reader.thread_id && !consuming->may_probe;
 }
 
 /* The length of the whole lines that fit into `room`, or else of the first line. */
@@ -158,8 +186,7 @@ size_t cat_batch_send(struct open_file *file, uint64_t offset, struct take_read 
     size_t size = (size_t)(consuming->last_end - offset);
     if (consuming->batch.is_joined) {
         const struct walrus_entry *joined = &consuming->entries.items[0];
-        size_t limit = start > 0 && consuming->reader.writes_to_file ? SIZE_MAX : PIPE_BUF;
-        size_t room = read.thread_id == consuming->reader.thread_id ? reply_bytes(read, limit) : 1;
+        size_t room = read.thread_id == consuming->reader.thread_id ? reply_bytes(consuming, read, start == 0) : 1;
         size = whole_lines(file, (const uint8_t *)joined->data + start, joined->length - start, room);
     }
     size = MIN(size, read.size);
@@ -207,21 +234,32 @@ bool cat_batch_flush(struct request *request, bool may_wait)
     return true;
 }
 
-/* Gives back the entries that lie wholly within the batch's last `unsent_bytes`. */
-static void give_back(struct open_file *file, size_t unsent_bytes)
+/* The first entry that lies wholly after the batch's first `sent_bytes`, which are at least one. */
+static uint64_t first_unsent(const struct open_file *file, size_t sent_bytes)
+{
+    const struct consuming *consuming = file->consuming;
+    const struct walrus_entry *items = consuming->entries.items;
+    size_t index = consuming->batch.count - 1; /* of the item that has the last byte that was sent */
+    size_t end = consuming_shown_length(file, &items[0]);
+    uint64_t end_sequence = items[index].sequence + 1;
+    for (; index > 0 && end - consuming_shown_length(file, &items[index]) >= sent_bytes; index--) {
+        end -= consuming_shown_length(file, &items[index]);
+        end_sequence = items[index].sequence;
+    }
+    /* A single entry may contain its delimiter, but the lines of a joined item do not. */
+    if (end_sequence == items[index].sequence + 1) {
+        return end_sequence;
+    }
+    return end_sequence - count_delimiters((const char *)items[0].data + sent_bytes - 1, end - sent_bytes, '\n');
+}
+
+static void give_back(struct open_file *file, size_t sent_bytes)
 {
     struct consuming *consuming = file->consuming;
-    const struct walrus_entry *items = consuming->entries.items;
-    const size_t end = consuming->batch.count;
-    size_t first = end;
-    while (first > 1 && consuming_shown_length(file, &items[first - 1]) <= unsent_bytes) {
-        unsent_bytes -= consuming_shown_length(file, &items[--first]);
-    }
-    /* A gap holds jobs that were finished or are not due, which a give-back of the range would deliver. */
-    if (first == end || items[end - 1].sequence - items[first].sequence != end - 1 - first) {
-        (void)consumer_unsend(consuming->consumer, 0, 0, NULL);
-    } else if (consumer_unsend(consuming->consumer, items[first].sequence, end - first, NULL) == WALRUS_OK) {
-        plain_readers_gave_back(file, items[first].sequence);
+    const uint64_t first = first_unsent(file, sent_bytes);
+    const uint64_t end = consuming->entries.items[consuming->batch.count - 1].sequence + 1;
+    if (consumer_unsend(consuming->consumer, first, end - first, nullptr) == WALRUS_OK) {
+        plain_readers_gave_back(file, first);
     }
 }
 
@@ -233,5 +271,5 @@ void cat_batch_close(struct open_file *file)
     }
     /* `sent_bytes` starts anew at a restart, and at a take that finds nothing. */
     uint64_t sent_end = MAX(consuming->last_start + consuming->batch.sent_bytes, atomic_load(&file->read_end));
-    give_back(file, sent_end < consuming->last_end ? (size_t)(consuming->last_end - sent_end) : 0);
+    give_back(file, MAX((size_t)(MIN(sent_end, consuming->last_end) - consuming->last_start), 1));
 }

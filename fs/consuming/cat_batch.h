@@ -1,13 +1,14 @@
 /*
- * cat_batch.h - takes many entries at once for a cat that reads .drain or .consume, so that they share one sync.
+ * cat_batch.h - takes many entries at once for a cat that reads .drain or .consume, so that they share one request.
  * fs/consuming/read_pace.h decides how many.
  *
  * Each read gets whole lines of the batch, and a close gives back what no read has got. Some reads get at most
  * PIPE_BUF:
  *
- * - The first one, because it waits for the sync, so that is where a signal usually ends cat.
  * - All of them unless cat is known to write to a file (fs/helpers/output_probe.h). A pipe keeps only writes of that
  *   size in one piece, so another writer could get into a line. Small reads are slower.
+ * - The first one on a cluster or a remote mount, because it waits for a commit, so that is where a signal usually ends
+ *   cat.
  *
  * The caller holds the file's lock, except for cat_batch_flush().
  */
@@ -27,6 +28,9 @@ struct take_read {
 /* As consumer_send_one(), but the one item that `entries` gets may be a batch. */
 enum walrus_code cat_batch_take(struct fs *fs, struct open_file *file, struct take_read read,
                                 struct walrus_entries *entries, struct walrus_error *error);
+
+/* Whether the read is by the cat that has taken the last batch. The ledger has that batch already. */
+bool cat_batch_is_by_taker(const struct open_file *file, pid_t thread_id);
 
 /* Returns how many bytes a read gets at `offset`, which is within the last entry or batch, and counts them as sent. */
 size_t cat_batch_send(struct open_file *file, uint64_t offset, struct take_read read);

@@ -100,7 +100,8 @@ void consuming_unlocking(struct open_file *file)
     }
     consumer_sent(consuming->consumer, atomic_load(&file->read_end) >= consuming->last_end);
     /* An entry's length is known only after reading it. So one entry may exceed the limit, and the next is refused. */
-    size_t size = consuming->entries.buffer_capacity + consuming->spare_entries.buffer_capacity;
+    size_t size =
+        consuming->entries.buffer_capacity + consuming->spare_entries.buffer_capacity + consuming->spare_text_bytes;
     if (size != consuming->entries_bytes) {
         (void)budget_count(&file->share, &consuming->entries_bytes, size);
     }

@@ -34,7 +34,7 @@ struct batch_reader {
 /* Describes `entries` if cat_batch.c has joined several into the first item. */
 struct batch {
     bool is_joined;
-    size_t count; /* of the items, whose lengths after the first are still valid; 0 after a restart */
+    size_t count; /* of the items, of which only the first has lost its length; 0 after a restart */
     size_t sent_bytes;
 };
 
@@ -66,11 +66,13 @@ struct consuming {
     bool only_looks;               /* see struct consuming_use */
     uint32_t source;               /* of its parked reads */
     struct walrus_entries entries; /* the last ones that were taken */
-    size_t entries_bytes;          /* the memory of `entries` and `spare_entries`, as counted in the file's share */
+    size_t entries_bytes;          /* the memory of `entries` and the spares, as counted in the file's share */
 
     /* .consume and .drain */
     struct walrus_entries spare_entries; /* a take reads into these, so that finding none keeps the last entry */
-    uint64_t last_start;                 /* the file position of the last entry */
+    uint8_t *spare_text;                 /* the next batch is joined in it; `spare_text_bytes` long */
+    size_t spare_text_bytes;
+    uint64_t last_start; /* the file position of the last entry */
     uint64_t last_end;
     struct batch_reader reader;
     struct batch batch;

@@ -142,6 +142,7 @@ void consuming_close(struct fs *fs, struct open_file *file)
     caller_fini(&consuming->opener);
     walrus_entries_free(&consuming->entries);
     walrus_entries_free(&consuming->spare_entries);
+    free(consuming->spare_text);
     tail_output_fini(&consuming->hooks.tail_output);
     free(consuming);
     file->consuming = NULL;

@@ -4,6 +4,8 @@
 #include <sys/param.h>
 
 #define SINGLE_ENTRIES_NS UINT64_C(20000000)
+/* Until then, it is not worth finding out who reads, and where its output goes. */
+constexpr uint64_t SINGLE_ENTRIES_BYTES = 4096;
 #define BATCH_NS UINT64_C(5000000)
 /* On a busy machine, a reader may wait this long for a CPU. Only the rest of a pause is a wait for its output. */
 #define SCHEDULING_NS UINT64_C(10000000)
@@ -36,7 +38,7 @@ static void forget_bytes(struct read_pace *pace)
     pace->recent_ns /= 2;
 }
 
-size_t read_pace_allow(struct read_pace *pace, uint64_t now_ns)
+size_t read_pace_allow(struct read_pace *pace, bool may_be_pipe, uint64_t now_ns)
 {
     if (pace->answered_ns != 0) {
         pace->recent_ns += MAX(now_ns - pace->answered_ns, SCHEDULING_NS) - SCHEDULING_NS;
@@ -46,20 +48,23 @@ size_t read_pace_allow(struct read_pace *pace, uint64_t now_ns)
         pace->recent_bytes /= 2;
         pace->recent_ns /= 2;
     }
+    /* The added time limits a batch to half of the recent bytes, however fast the reader seems. */
+    uint64_t bytes = pace->recent_bytes * BATCH_NS / (pace->recent_ns + 2 * BATCH_NS);
+    if (!may_be_pipe && pace->total_bytes >= SINGLE_ENTRIES_BYTES) {
+        return (size_t)bytes;
+    }
     if (pace->first_ns == 0 || now_ns - pace->first_ns < SINGLE_ENTRIES_NS) {
         return 0;
     }
-    /* The added time limits a batch to half of the recent bytes, however fast the reader seems. */
-    uint64_t bytes = pace->recent_bytes * BATCH_NS / (pace->recent_ns + 2 * BATCH_NS);
     if (pace->total_bytes < PIPE_BYTES) {
         bytes = MIN(bytes, pace->total_bytes / FIRST_GROWTH_DIVISOR);
     }
     return (size_t)MIN(bytes, room_in_pipe(pace->total_bytes));
 }
 
-void read_pace_took(struct read_pace *pace, size_t bytes, uint64_t now_ns)
+void read_pace_took(struct read_pace *pace, size_t bytes, bool may_be_pipe, uint64_t now_ns)
 {
-    bool may_fill_pipe = bytes >= room_in_pipe(pace->total_bytes);
+    bool may_fill_pipe = may_be_pipe && bytes >= room_in_pipe(pace->total_bytes);
     if (pace->first_ns == 0) {
         pace->first_ns = now_ns;
     }

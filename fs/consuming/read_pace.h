@@ -9,6 +9,7 @@
  * - No batch crosses a size at which a pipe can be full, and batches start small again after each such size.
  * - A batch is at most what the reader has recently passed on in about 15 ms. Only the reader's own time counts, from
  *   an answer to its next read. So a slow pipeline shrinks the batches, but a slow disk or network does not.
+ * - If the output is no pipe, only that last rule applies, from the first 4 KiB on.
  * - All of this starts again when the reader finds no entry, because its output may have stalled unnoticed since.
  *
  * Times are of CLOCK_MONOTONIC. The caller guards the struct. Zeroed, it describes a new reader.
@@ -28,10 +29,10 @@ struct read_pace {
 };
 
 /* A read has come. Returns the bytes that it may take; it always gets one entry. May be called again for that read. */
-size_t read_pace_allow(struct read_pace *pace, uint64_t now_ns);
+size_t read_pace_allow(struct read_pace *pace, bool may_be_pipe, uint64_t now_ns);
 
 /* The read has taken entries. */
-void read_pace_took(struct read_pace *pace, size_t bytes, uint64_t now_ns);
+void read_pace_took(struct read_pace *pace, size_t bytes, bool may_be_pipe, uint64_t now_ns);
 
 /* The read has found no entry. */
 void read_pace_found_none(struct read_pace *pace);

@@ -48,6 +48,16 @@ static inline void kept_file_note_taken(struct kept_file *kept, uint64_t unique,
     kept->marks.flags = 0;
 }
 
+/* For a READ that changes only the position of a locked file, and can be repeated. It spares the block a new version.
+ */
+static inline void kept_file_note_position(struct kept_file *kept, uint64_t end)
+{
+    kept->is_unchanged = true;
+    if (kept->block != nullptr && ledger_is_on()) {
+        atomic_store_explicit(&kept->block->marks.read_end, end, memory_order_relaxed);
+    }
+}
+
 static inline void kept_file_note_read(struct kept_file *kept, uint64_t end)
 {
     if (kept->store == NULL && kept->block != NULL && ledger_is_on()) {

@@ -37,7 +37,7 @@ struct ledger_marks {
     uint64_t read;          /* likewise for READ, if it takes entries. Of a node: its lookups in an interim */
     uint64_t opened;        /* the request that opened the file */
     _Atomic uint64_t poll_handle;
-    _Atomic uint64_t read_end; /* of a file whose block never changes otherwise; 0: as in the block */
+    _Atomic uint64_t read_end; /* after reads that have changed nothing else; 0: as in the block */
     _Atomic int32_t write_status;
     uint32_t read_bytes;
     _Atomic uint32_t is_busy; /* a thread has the file locked, so the block may be out of date */

@@ -42,7 +42,7 @@
 /* Of memory for an entry that was read, kept for the next one. */
 #define KEPT_BYTES ((size_t)4 << 20)
 
-/* The most bytes of jobs that are copied in order to reply without the lock. */
+/* The most bytes that are copied in order to reply without the lock. */
 #define COPIED_BYTES 16384
 
 /* What a read gets. */
@@ -183,7 +183,8 @@ static int take_next(struct fs *fs, struct open_file *file, uint64_t offset, str
     file->consuming->last_start = offset;
     file->consuming->last_end = offset + consuming_shown_length(file, &file->consuming->entries.items[0]);
     /* After the last wait for the log, because the time from here on counts as the reader's. */
-    read_pace_took(&file->consuming->reader.pace, (size_t)(file->consuming->last_end - offset), monotonic_ns());
+    struct batch_reader *reader = &file->consuming->reader;
+    read_pace_took(&reader->pace, (size_t)(file->consuming->last_end - offset), !reader->writes_to_file, monotonic_ns());
     *taken = true;
     return 0;
 }
@@ -191,6 +192,17 @@ static int take_next(struct fs *fs, struct open_file *file, uint64_t offset, str
 static bool is_within_last(const struct open_file *file, uint64_t offset)
 {
     return offset >= file->consuming->last_start && offset < file->consuming->last_end;
+}
+
+/* What a read gets at an offset within the last entry. It counts as read. */
+static struct part part_of_last(struct open_file *file, uint64_t offset, struct take_read read)
+{
+    struct part part = {};
+    size_t size = cat_batch_send(file, offset, read);
+    part.count = consuming_entry_parts(file, &file->consuming->entries.items[0],
+                                       (size_t)(offset - file->consuming->last_start), size, part.parts);
+    atomic_store(&file->read_end, offset + size);
+    return part;
 }
 
 /* Finds what a read gets, taking an entry if it has to. The file stays locked until that is sent. */
@@ -213,10 +225,7 @@ static int find_part(struct fs *fs, struct open_file *file, uint64_t offset, str
             return status;
         }
     }
-    size_t size = cat_batch_send(file, offset, read);
-    part->count = consuming_entry_parts(file, &file->consuming->entries.items[0],
-                                        (size_t)(offset - file->consuming->last_start), size, part->parts);
-    atomic_store(&file->read_end, offset + size);
+    *part = part_of_last(file, offset, read);
     return 0;
 }
 
@@ -290,14 +299,15 @@ static enum take_place place_of(const struct open_file *file, uint64_t offset)
 static bool handle_read(struct request *request, bool may_wait);
 
 /*
- * Unlocks the file, if possible before the reply. A quick worker's next read would otherwise find the file locked, and
- * have to wake another thread.
+ * Unlocks the file, if possible before the reply. A quick reader's next read would otherwise find the file locked, and
+ * have to wake another thread. Not for entries that must arrive before their group goes on (consumer_sent()).
  */
-static void reply_with_jobs(struct request *request, struct open_file *file, const struct part *part)
+static void unlock_and_reply(struct request *request, struct open_file *file, const struct part *part, bool has_taken)
 {
     char copy[COPIED_BYTES];
     char *end = copy;
-    if (file->consuming->last_end - file->consuming->last_start > sizeof copy) {
+    const size_t size = part->parts[0].iov_len + part->parts[1].iov_len;
+    if ((has_taken ? file->consuming->last_end - file->consuming->last_start : size) > sizeof copy) {
         fuse_reply_iov(request->req, part->parts, part->count);
         open_file_unlock(file);
         return;
@@ -305,9 +315,13 @@ static void reply_with_jobs(struct request *request, struct open_file *file, con
     for (int i = 0; i < part->count; i++) {
         end = mempcpy(end, part->parts[i].iov_base, part->parts[i].iov_len);
     }
-    kept_file_note_taken(&file->kept, request->requester.unique, (size_t)(end - copy));
+    if (has_taken) {
+        kept_file_note_taken(&file->kept, request->requester.unique, size);
+    } else {
+        kept_file_note_position(&file->kept, atomic_load(&file->read_end));
+    }
     open_file_unlock(file);
-    fuse_reply_buf(request->req, copy, (size_t)(end - copy));
+    fuse_reply_buf(request->req, copy, size);
 }
 
 /*
@@ -326,7 +340,7 @@ static void complete_read(struct request *request)
         status = takes_here ? find_part(request->fs, file, 0, take, &part) : NOTHING_THERE;
     }
     if (status == 0) {
-        reply_with_jobs(request, file, &part);
+        unlock_and_reply(request, file, &part, true);
         return;
     }
     if (status != NOTHING_THERE) {
@@ -372,6 +386,12 @@ static bool handle_read(struct request *request, bool may_wait)
         return verdict == TAKE_IS_ANSWERED;
     }
     const bool waits_for_entries = may_block(request, file) && verdict != TAKE_NEVER_WAITS;
+    const bool has_stored_batch = cat_batch_is_by_taker(file, request->requester.thread_id);
+    if (has_stored_batch && place == TAKE_WITHIN_LAST) {
+        const struct part part = part_of_last(file, offset, (struct take_read){request->requester.thread_id, request->size});
+        unlock_and_reply(request, file, &part, false);
+        return true;
+    }
     int status = awaits_answer(file) ? held_entries_check_early_read(request, file) : 0;
     if (status != 0) {
         fuse_reply_err(request->req, status);
@@ -385,6 +405,7 @@ static bool handle_read(struct request *request, bool may_wait)
         done = read_now(request, file, true);
     } else if (overtakes_nobody(file)) {
         done = read_now(request, file, false);
+        file->kept.is_unchanged |= has_stored_batch && !done; /* spares the ledger another copy of the batch */
     } else if (waits_for_entries && awaits_answer(file)) {
         waiting_park_aside(file->waiting, request, file, file->consuming->source, &file->is_stopped);
         done = true;

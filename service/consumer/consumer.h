@@ -246,6 +246,11 @@ struct consumer_room {
     bool keeps;              /* so that consumer_unsend() can give back even a single entry */
 };
 
+struct consumer_batch {
+    size_t bytes;       /* of its entries with their delimiters; 0: one entry */
+    size_t reply_bytes; /* the most that the first reply carries; they fit into the room */
+};
+
 /*
  * These calls find no entry while another consumer has a claim. If they consume entries, the group stays locked: reply,
  * and then call consumer_sent() on the same thread.
@@ -257,12 +262,12 @@ enum walrus_code consumer_send_one(struct consumer *consumer, struct consumer_ro
                                    struct walrus_entries *entries, struct walrus_error *error);
 
 /*
- * As consumer_send_one(), which may wait, but also consumes the following entries that fit into `batch_bytes` together
- * with the first. The caller's first reply carries at most `reply_bytes`, which fit into the room. At least once,
- * the batch is no larger than that, because a kill between two replies would skip entries.
+ * As consumer_send_one(), but also consumes the following entries that fit into `batch.bytes` together with the first.
+ * Lines may be joined, as with WALRUS_LINES. At least once, the batch is no larger than the first reply, because a kill
+ * between two replies would skip entries.
  */
-enum walrus_code consumer_send_batch(struct consumer *consumer, struct consumer_room room, size_t batch_bytes,
-                                     size_t reply_bytes, struct walrus_entries *entries, struct walrus_error *error);
+enum walrus_code consumer_send_batch(struct consumer *consumer, struct consumer_room room, struct consumer_batch batch,
+                                     bool may_wait, struct walrus_entries *entries, struct walrus_error *error);
 
 /*
  * Gives back the end of the last batch, and lets retention free the rest. WALRUS_E_RANGE if `count` is 0, or the

@@ -22,9 +22,11 @@
 #include <errno.h>
 #include <sched.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <time.h>
 
 #include <utlist.h>
+#include <walrus/walrus_lines.h>
 
 /* Bounds the memory for the descriptions of very short entries. */
 #define SEND_ENTRIES_MAX ((size_t)65536)
@@ -144,9 +146,7 @@ static enum walrus_code read_locked(struct consumer *consumer, const struct walr
                                     struct walrus_entries *entries, struct walrus_error *error)
 {
     /* Only a read from memory makes nothing durable. */
-    assert(consumer->shared->answer_count == 0 || flags == WALRUS_AT_HAND);
-    if (!service_lookups_wait(consumer->service)) /* the log is on this machine alone */
-        flags |= WALRUS_RESERVE;
+    assert(consumer->shared->answer_count == 0 || (flags & WALRUS_AT_HAND) != 0);
     enum walrus_code code = service_cursor_read(consumer->cursor, limits, flags, entries, error);
     consumer->is_sending = code == WALRUS_OK && entries->count > 0;
     if (consumer->is_sending)
@@ -195,21 +195,40 @@ void consumer_end_part(struct consumer *consumer, struct consumer_answer last_an
     }
 }
 
-/* `batch_bytes` 0: one entry. */
-static enum walrus_code send_next_locked(struct consumer *consumer, struct consumer_room room, size_t batch_bytes,
-                                         size_t reply_bytes, struct walrus_entries *entries, struct walrus_error *error)
+/* Only a log that is on this machine alone can reserve entries. */
+static unsigned reserve_flag(const struct consumer *consumer)
+{
+    return service_lookups_wait(consumer->service) ? 0 : WALRUS_RESERVE;
+}
+
+/* Whether the next entry must leave in pieces. A failure is left to the read. */
+static bool needs_pieces_locked(struct consumer *consumer, struct consumer_room room, size_t batch_bytes,
+                                struct walrus_entries *entries)
+{
+    /* A peek at one entry fills the engine's read-ahead, which the read of a large batch would drop. */
+    const struct walrus_read_limits limits = {.max_bytes = batch_bytes, .max_entries = batch_bytes > 0 ? 2 : 1};
+    return service_cursor_read(consumer->cursor, &limits, WALRUS_PEEK, entries, nullptr) == WALRUS_OK &&
+           is_too_large(room, entries);
+}
+
+static enum walrus_code send_next_locked(struct consumer *consumer, struct consumer_room room,
+                                         struct consumer_batch batch, struct walrus_entries *entries,
+                                         struct walrus_error *error)
 {
     entries->count = 0;
     if (consumer_is_blocked_locked(consumer))
         return WALRUS_OK;
     prepare_locked(consumer);
-    if (consumer->shared->repeats && batch_bytes > reply_bytes)
-        batch_bytes = reply_bytes;
-    const struct walrus_read_limits limits = batch_bytes > 0 ? all_that_fit(batch_bytes) : one;
-    const bool keeps = room.keeps || batch_bytes > reply_bytes;
+    const bool repeats = consumer->shared->repeats;
+    if (repeats)
+        batch.bytes = MIN(batch.bytes, batch.reply_bytes);
+    consumer->has_short_batches = repeats;
     consumer->has_probed = room.keeps;
-    if (!consumer->shared->repeats || peek_locked(consumer, entries, NULL) != WALRUS_OK || !is_too_large(room, entries))
-        return read_locked(consumer, &limits, keeps ? WALRUS_KEEP : 0, entries, error);
+    const struct walrus_read_limits limits = batch.bytes > 0 ? all_that_fit(batch.bytes) : one;
+    const unsigned flags = (room.keeps || batch.bytes > batch.reply_bytes ? WALRUS_KEEP : 0) |
+                           (room.keeps ? 0 : reserve_flag(consumer)) | (batch.bytes > 0 ? WALRUS_LINES : 0);
+    if (!repeats || !needs_pieces_locked(consumer, room, batch.bytes, entries))
+        return read_locked(consumer, &limits, flags, entries, error);
     struct consumer_part *part = calloc(1, sizeof *part);
     if (part == NULL)
         return service_fail_memory(error, "take an entry");
@@ -226,37 +245,44 @@ static enum walrus_code fail_busy(struct walrus_error *error)
     return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN, "another reader is using the cursor");
 }
 
-enum walrus_code consumer_send_one(struct consumer *consumer, struct consumer_room room, bool may_wait,
-                                   struct walrus_entries *entries, struct walrus_error *error)
+/* Entries in memory can serve a read that is answered with one reply. A longer batch has to be kept. */
+static enum walrus_code send_at_hand_locked(struct consumer *consumer, struct consumer_room room,
+                                            struct consumer_batch batch, struct walrus_entries *entries,
+                                            struct walrus_error *error)
 {
-    const struct walrus_read_limits fitting = {.max_bytes = room.bytes, .max_entries = 1, .count_delimiters = true};
+    const struct walrus_read_limits single = {.max_bytes = room.bytes, .max_entries = 1, .count_delimiters = true};
+    const struct walrus_read_limits limits =
+        batch.bytes > 0 ? all_that_fit(MIN(batch.bytes, batch.reply_bytes)) : single;
+    const bool is_one_reply = batch.bytes <= batch.reply_bytes || consumer->has_short_batches;
+    const bool would_cost_a_trip = batch.bytes > 0 && service_lookups_wait(consumer->service);
+    if (room.keeps || !is_one_reply || would_cost_a_trip || consumer_is_blocked_locked(consumer) ||
+        !forget_arrived_locked(consumer->shared))
+        return fail_busy(error);
+    consumer->shared->repeats = true; /* the group's consistency is not known here, and true is safe */
+    return read_locked(consumer, &limits, WALRUS_AT_HAND | reserve_flag(consumer), entries, error);
+}
+
+enum walrus_code consumer_send_batch(struct consumer *consumer, struct consumer_room room, struct consumer_batch batch,
+                                     bool may_wait, struct walrus_entries *entries, struct walrus_error *error)
+{
     struct group_share *shared = consumer->shared;
     enum walrus_code code;
+    assert(batch.bytes == 0 || (batch.reply_bytes > 0 && batch.reply_bytes <= room.bytes));
     begin_call(consumer);
     if (!may_wait && pthread_mutex_trylock(&shared->mutex) != 0)
         return fail_busy(error);
     if (may_wait && (code = share_await(&shared->mutex, error)) != WALRUS_OK)
         return code;
-    if (room.keeps || consumer_is_blocked_locked(consumer) || !forget_arrived_locked(shared)) {
-        code = fail_busy(error);
-    } else {
-        shared->repeats = true; /* the group's consistency is not known here, and true is safe */
-        code = read_locked(consumer, &fitting, WALRUS_AT_HAND, entries, error);
-    }
+    code = send_at_hand_locked(consumer, room, batch, entries, error);
     if (code == WALRUS_E_WOULD_BLOCK && may_wait)
-        code = send_next_locked(consumer, room, 0, 0, entries, error);
+        code = send_next_locked(consumer, room, batch, entries, error);
     return end_call_locked(consumer, code);
 }
 
-enum walrus_code consumer_send_batch(struct consumer *consumer, struct consumer_room room, size_t batch_bytes,
-                                     size_t reply_bytes, struct walrus_entries *entries, struct walrus_error *error)
+enum walrus_code consumer_send_one(struct consumer *consumer, struct consumer_room room, bool may_wait,
+                                   struct walrus_entries *entries, struct walrus_error *error)
 {
-    assert(batch_bytes > 0 && reply_bytes > 0 && reply_bytes <= room.bytes);
-    begin_call(consumer);
-    enum walrus_code code = share_await(&consumer->shared->mutex, error);
-    if (code != WALRUS_OK)
-        return code;
-    return end_call_locked(consumer, send_next_locked(consumer, room, batch_bytes, reply_bytes, entries, error));
+    return consumer_send_batch(consumer, room, (struct consumer_batch){}, may_wait, entries, error);
 }
 
 static bool stands_at(struct consumer *consumer, uint64_t sequence)

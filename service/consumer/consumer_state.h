@@ -76,6 +76,7 @@ struct consumer {
 
     /* CONSUMER_SHARES */
     bool is_sending;            /* it holds shared->mutex */
+    bool has_short_batches;     /* at its last batch the group was at-least-once, so a batch was one reply */
     bool has_probed;            /* its last read was of a room that keeps */
     struct consumer_part *part; /* in shared->parts; NULL once it has ended */
 

@@ -147,23 +147,24 @@ static void read_cursor(struct script *script, unsigned flags)
     walrus_entries_free(&entries);
 }
 
-/* Reads one entry. A kill may lose that one, and a power cut as many more as the handle has read in this way. */
+/* Reads a few entries. A kill may lose those, and a power cut as many more as the handle has read in this way. */
 static bool read_reserving(struct script *script, const struct grip *grip)
 {
     struct model_cursor *cursor = grip->cursor;
     struct walrus_entries entries = {0};
     struct walrus_error error = {0};
+    const struct walrus_read_limits limits = {.max_bytes = 1 << 20,
+                                              .max_entries = cursor->next % 2 == 0 ? 1 : 1 + cursor->next % 3};
     script_note(script, "consume with a reservation from", grip->topic->name);
     cursor->may_exist = true;
-    cursor->high = cursor->next + 1;
+    cursor->high = cursor->next + limits.max_entries;
     if (cursor->reserved_end < cursor->high + cursor->reserving_reads)
         cursor->reserved_end = cursor->high + cursor->reserving_reads;
-    enum walrus_code code =
-        walrus_cursor_read(cursor->handle, &(struct walrus_read_limits){0}, WALRUS_RESERVE, &entries, &error);
+    enum walrus_code code = walrus_cursor_read(cursor->handle, &limits, WALRUS_RESERVE, &entries, &error);
     if (code == WALRUS_OK) {
         check(script, grip, &entries, cursor->next, grip->topic->count);
         model_cursor_moved(cursor, entries.count);
-        cursor->reserving_reads++;
+        cursor->reserving_reads += entries.count;
     } else {
         script_give_up(script, &error);
     }

@@ -45,7 +45,7 @@ struct model_cursor {
     size_t taken_count;
     uint64_t low, high; /* bounds of the durable position */
     uint64_t reserved_end;    /* a power cut, but no kill, may also leave it up to here */
-    uint64_t reserving_reads; /* through this handle: it may reserve as many entries */
+    uint64_t reserving_reads; /* entries read through this handle: it may reserve as many */
     uint64_t set_to;    /* in flight: it may be exactly here, or UINT64_MAX */
     uint32_t interval;  /* at_least_once(n) of its handle; 0: strictly_at_once */
     struct walrus_cursor *handle;

@@ -22,7 +22,7 @@ enum cut_way { CUT_WAY_URING, CUT_WAY_POSIX, CUT_WAY_MMAP };
 struct cut_setup {
     struct walrus_sync_policy sync;
     enum cut_way way;
-    bool reserves; /* strict consumers read single entries with WALRUS_RESERVE, as the mount does */
+    bool reserves; /* strict consumers read with WALRUS_RESERVE, as the mount does */
     bool has_fast_reader; /* consumer 0 is strict and has CUT_BACKLOG entries to read, and the cut comes meanwhile */
     bool packs;           /* blocks are packed without a delay */
     /* broken on purpose: */

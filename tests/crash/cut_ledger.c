@@ -101,8 +101,7 @@ void cut_life_end(struct cut_ledger *ledger, struct cut_life *promise)
     }
     for (unsigned i = 0; i < CUT_CONSUMERS; i++) {
         promise->consumers[i].limit = atomic_load(&now->consumers[i].limit);
-        if (!promise->killed)
-            cut_raise(&promise->consumers[i].limit, atomic_load(&now->consumers[i].reserved_end));
+        promise->consumers[i].reserved_end = promise->killed ? 0 : atomic_load(&now->consumers[i].reserved_end);
     }
     for (unsigned i = 0; i < CUT_NAMES_MAX; i++) {
         if (atomic_load(&now->names[i]) != promise->names[i])

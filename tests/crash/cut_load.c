@@ -217,10 +217,10 @@ static void write_positions_to_disk(const struct cut_setup *setup)
 }
 
 /* A reader reserves no more entries than it has read in this life. That bound needs no clock. */
-static void allow_reservation(struct cut_consumer *state, uint64_t at)
+static void allow_reservation(struct cut_consumer *state, uint64_t at, size_t most)
 {
     uint64_t read = at - state->begin;
-    cut_raise(&state->reserved_end, at + 1 + (read < WALRUS_RESERVE_MAX ? read : WALRUS_RESERVE_MAX));
+    cut_raise(&state->reserved_end, at + most + (read < WALRUS_RESERVE_MAX ? read : WALRUS_RESERVE_MAX));
 }
 
 static void *consumer(void *context)
@@ -233,13 +233,14 @@ static void *consumer(void *context)
     bool is_fast = reserves && (setup->has_fast_reader || random_percent(&worker->random, 70));
     uint64_t at = state->begin;
     for (; worker->share > 0; worker->share--) {
-        size_t most = reserves ? 1 : (size_t)random_between(&worker->random, 1, 4), count = 0;
+        const bool is_single = reserves && setup->has_fast_reader;
+        size_t most = is_single ? 1 : (size_t)random_between(&worker->random, 1, 4), count = 0;
         uint64_t first = CUT_NOT_TOLD;
         char why[200];
         if (!acknowledges)
             cut_raise(&state->limit, at + most);
         if (reserves && !setup->reserves_unagreed)
-            allow_reservation(state, at);
+            allow_reservation(state, at, most);
         if (!worker->access->ops->consume(worker->access, worker->number, most, &first, &count, why)) {
             stopped(worker, "consume", why);
             break;

@@ -119,7 +119,7 @@ static bool check_batches(struct walk *walk)
     return true;
 }
 
-/* Where one more read of the cat can end. A crash may lose that read, and no more. */
+/* Where one more read of the cat can end. A kill may lose that read, and no more. */
 static uint64_t after_one_batch(const struct cut_ledger *ledger, uint64_t sequence)
 {
     uint64_t end = ledger->found.counts[cut_consumer_topic(CUT_CAT)];
@@ -143,6 +143,8 @@ static bool check_consumer(struct cut_ledger *ledger, struct cut_access *access,
     }
     if (access->ops->has_cat && consumer == CUT_CAT && promised->limit > promised->begin)
         most = after_one_batch(ledger, most);
+    if (promised->reserved_end > promised->limit)
+        most += promised->reserved_end - promised->limit;
     if (stands < least || stands > most)
         cut_finding(ledger, "consumer %u stands at %" PRIu64 ", not in %" PRIu64 " .. %" PRIu64, consumer, stands,
                     least, most);

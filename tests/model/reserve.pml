@@ -4,7 +4,7 @@
  *
  * What must hold at every moment:
  * - No crash leaves the cursor before an entry that was delivered.
- * - A kill loses at most the entry that is being read. A power cut loses at most WINDOW more.
+ * - A kill loses at most the entries that are being read. A power cut loses at most WINDOW more.
  * - No crash leaves the cursor past a job that is held.
  *
  * A write of the slot or of its sync may fail. checkpoint_ahead.pml covers torn copies and the waking of readers.
@@ -13,12 +13,13 @@
 #define READS 5
 #endif
 #define WINDOW 2
+#define BATCH_AT 1 /* this read may be a batch of two entries */
 
 mtype = { IDLE, UNDER_WAY, ENDED };
 
 bool locked;
 byte position;              /* the entries before it were delivered */
-bool reading;               /* the entry at `position` is in transit */
+byte reading;               /* so many entries from `position` on are in transit */
 bool held;                  /* a consumer holds the entry at `position` */
 byte highest;               /* generation */
 bool is_stored;
@@ -127,12 +128,12 @@ inline extend()
     store_exact(position, ok);
 #endif
     if
-    :: ok && position < end_so_far -> is_stored = true; end = end_so_far; hand_over(position + 1 + WINDOW)
-    :: ok && position >= end_so_far ->
+    :: ok && position + count <= end_so_far -> is_stored = true; end = end_so_far; hand_over(position + count + WINDOW)
+    :: ok && position + count > end_so_far ->
         is_stored = true;
-        write_slot(position + 1 + WINDOW, generation, ok);
+        write_slot(position + count + WINDOW, generation, ok);
         if
-        :: ok -> took_effect(position + 1 + WINDOW, generation)
+        :: ok -> took_effect(position + count + WINDOW, generation)
         :: else
         fi
     :: else
@@ -141,11 +142,14 @@ inline extend()
 
 active proctype reader()
 {
-    byte reads, generation, end_so_far;
+    byte reads, count, generation, end_so_far;
     bool ok;
 end_idle:
     do
-    :: atomic { reads < READS && !locked && !held -> locked = true; reading = true }
+    :: atomic { reads < READS && !locked && !held -> locked = true;
+                /* A read that has failed is repeated with the same entries. */
+                if :: reading == 0 -> reading = 1 :: reading == 0 && reads == BATCH_AT -> reading = 2 :: else fi;
+                count = reading }
         notice();
         if
 #ifdef BUG_EXTENDS_AFTER_A_FAILURE
@@ -156,15 +160,15 @@ end_idle:
         :: true     /* the reader is slow, or has enough left */
         fi;
         if
-        :: position < end -> store_exact(position + 1, ok)
+        :: position + count <= end -> store_exact(position + count, ok)
         :: else -> ok = false
         fi;
         if
-        :: !ok && ahead == IDLE -> checkpoint(position + 1, ok)
+        :: !ok && ahead == IDLE -> checkpoint(position + count, ok)
         :: else     /* it is done, or waits for the worker and tries again */
         fi;
-        /* A read that has failed may leave its entry lost to a power cut, like one that is in transit. */
-        d_step { position = position + ok; reading = !ok && reading; reads++; locked = false }
+        /* A read that has failed may leave its entries lost to a power cut, like those that are in transit. */
+        d_step { position = position + ok * count; reading = !ok * count; count = 0; reads++; locked = false }
     od
 }
 

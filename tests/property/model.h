@@ -79,7 +79,7 @@ struct model_cursor {
     uint64_t overtaken;
     bool overtaken_unsure; /* something was freed while it was counted */
     uint64_t durable;      /* it is at least there, as far as was seen */
-    uint64_t reserving_reads; /* in this session: it may reserve as many entries */
+    uint64_t reserving_reads; /* entries read in this session: it may reserve as many */
     uint64_t reserved_end;    /* a power cut, but no kill, may leave it up to here */
     struct walrus_run uncertain; /* new entries that count as delivered once, because of a power cut */
     size_t taken_count;

@@ -297,7 +297,8 @@ static void read_once(struct run *run, struct grip grip, struct walrus_read_limi
         run->tally.consumed += entries.count;
     }
     if ((flags & WALRUS_RESERVE) && !peek) {
-        uint64_t end = grip.cursor->position + grip.cursor->reserving_reads++;
+        uint64_t end = grip.cursor->position + grip.cursor->reserving_reads;
+        grip.cursor->reserving_reads += entries.count;
         grip.cursor->reserved_end = end > grip.cursor->reserved_end ? end : grip.cursor->reserved_end;
     }
     uint64_t low = model_low(grip.cursor, before);
@@ -321,8 +322,10 @@ void consume(struct run *run)
         return;
     }
     cursor_state_reserve_early(grip.handle->cursor, !run->threads);
-    for (uint64_t i = 0; i <= run->op % 7; i++)
-        read_once(run, grip, (struct walrus_read_limits){0}, flags | WALRUS_RESERVE);
+    for (uint64_t i = 0; i <= run->op % 7; i++) {
+        const struct walrus_read_limits few = {.max_bytes = limits.max_bytes, .max_entries = 1 + (run->op + i) % 3};
+        read_once(run, grip, few, flags | WALRUS_RESERVE);
+    }
 }
 
 /* Whoever asks next gets them; this one only looks. */

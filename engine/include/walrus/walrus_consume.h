@@ -143,19 +143,19 @@ enum walrus_cursor_flags {
     /* WALRUS_NONBLOCK (1 << 1) returns WALRUS_E_WOULD_BLOCK instead of waiting for a sync or another reader. With
      * at-least-once, a later call succeeds. A strict read has to wait unless its entry is reserved, and so does the
      * first read of a group on a topic: make those calls without the flag.
-     * WALRUS_AT_HAND is for reading one entry. The read succeeds only if the entry is already in memory, needs no sync
-     * and fits max_bytes (0: no limit). Otherwise, and at the end of the topic, it returns WALRUS_E_WOULD_BLOCK. */
+     * WALRUS_AT_HAND reads only entries that an earlier small read has left in memory, and only if they need no sync and
+     * the first fits max_bytes (0: no limit). Otherwise, and at the end of the topic, it returns WALRUS_E_WOULD_BLOCK. */
     WALRUS_AT_HAND = 1 << 2,
     /* For programs that may fail to pass entries on. The entries of the read are retained until the handle reads again
      * or is closed, or the cursor is set. Until then, one call of walrus_cursor_give_back() can return some of them.
      * The durable cursor then stays before those, and a crash may repeat later reads, even strict ones. */
     WALRUS_KEEP = 1 << 3,
-    /* Lets strict reads of one entry share a sync. The cursor is stored ahead of a fast reader, by as many entries as
-     * such reads took in the last 10 ms, not counting waits for the disk, and by at most WALRUS_RESERVE_MAX. A power
-     * cut loses those reserved entries. A kill loses none of them, and no crash repeats an entry. The exact position is
-     * stored again at a close, before any other read or take, and about 60 ms after the reader pauses.
-     * Nothing is reserved below 16 entries in 10 ms, with WALRUS_KEEP, in an ordered group, while an entry is held or
-     * given back, or on file systems other than ext4, XFS, btrfs, F2FS and tmpfs. WALRUS_E_INVALID on a replica. */
+    /* Lets strict reads share a sync. The cursor is stored ahead of a fast reader, by as many entries as such reads
+     * took in the last 10 ms, not counting waits for the disk, and by at most WALRUS_RESERVE_MAX. A power cut loses
+     * those reserved entries. A kill loses none of them, and no crash repeats an entry. The exact position is stored
+     * again at a close, before any other read or take, and about 60 ms after the reader pauses. Nothing is reserved
+     * below 16 entries in 10 ms, in an ordered group, while an entry is held or given back, or on file systems other
+     * than ext4, XFS, btrfs, F2FS and tmpfs. WALRUS_E_INVALID on a replica. */
     WALRUS_RESERVE = 1 << 4
 };
 

@@ -167,8 +167,8 @@ static enum walrus_code read_locked(struct walrus_cursor *handle, const struct w
     if (code == WALRUS_OK) {
         struct checkpoint_step step = {.consistency = *consistency, .nonblock = (flags & WALRUS_NONBLOCK) != 0};
         step_of_run(cursor, run, &step);
-        code = reserve_applies_locked(cursor, limits, consistency, flags)
-                   ? reserve_step_locked(cursor, &step, again, error)
+        code = reserve_applies_locked(cursor, consistency, flags)
+                   ? reserve_step_locked(cursor, &step, count_entries(entries), again, error)
                    : persist_read_locked(cursor, run, &step, again, error);
     }
     if (code != WALRUS_OK)
@@ -207,12 +207,28 @@ static bool may_lag(const struct group_cursor *cursor, const struct walrus_consi
            lag <= (under_way ? consistency->interval_entries : consistency->interval_entries / 2);
 }
 
+/* Copies the plain jobs at the start of the read-ahead that the limits allow. False without memory. */
+static bool copy_ahead(const struct group_cursor *cursor, const struct walrus_read_limits *limits,
+                       struct walrus_entries *entries)
+{
+    const struct walrus_entry *next = &cursor->ahead.items[cursor->ahead_next];
+    const struct walrus_entry *const end = &cursor->ahead.items[cursor->ahead.count];
+    entries_reset(entries);
+    do {
+        if (!entries_add_copy(entries, next++))
+            return false;
+    } while (next < end && read_limits_allow(limits, cursor->topic->delimiter_bytes, entries, next->length) &&
+             entry_is_plain_job(next));
+    entries_settle(entries);
+    return true;
+}
+
 /*
- * The common case of single reads, for their speed: the entry is in memory, nothing is outstanding, and nothing needs
+ * The common case of small reads, for their speed: the entries are in memory, nothing is outstanding, and nothing needs
  * to be made durable or asked for. Does what read_locked() would do. False, with nothing done: it is another case.
  */
-static bool read_one_ahead(struct group_cursor *cursor, const struct walrus_read_limits *limits,
-                           const struct walrus_consistency *consistency, unsigned flags, struct walrus_entries *entries)
+static bool read_at_hand(struct group_cursor *cursor, const struct walrus_read_limits *limits,
+                         const struct walrus_consistency *consistency, unsigned flags, struct walrus_entries *entries)
 {
     if (cursor->ahead_next >= cursor->ahead.count || cursor->claims.outstanding.root || cursor_is_paused(cursor) ||
         cursor_has_limits(cursor) || !atomic_load_explicit(&cursor->exists, memory_order_relaxed) ||
@@ -220,20 +236,18 @@ static bool read_one_ahead(struct group_cursor *cursor, const struct walrus_read
             atomic_load_explicit(&cursor->settled_first, memory_order_relaxed))
         return false;
     const struct walrus_entry *next = &cursor->ahead.items[cursor->ahead_next];
-    struct cursor_place after = {next->sequence + 1, next->offset + next->length + cursor->topic->delimiter_bytes};
-    bool lags = may_lag(cursor, consistency, after.sequence);
     if (next->sequence != cursor->claims.position.sequence ||
-        !fits(limits, next->length, cursor->topic->delimiter_bytes) || !entry_is_plain_job(next) ||
-        (!lags && !reserve_applies_locked(cursor, limits, consistency, flags)))
+        !fits(limits, next->length, cursor->topic->delimiter_bytes) || !entry_is_plain_job(next))
         return false;
-    entries_reset(entries);
-    if (!entries_add_copy(entries, next) || (!lags && !reserve_try_locked(cursor, after))) {
-        entries_reset(entries);
+    const bool reserves = reserve_applies_locked(cursor, consistency, flags);
+    if ((!reserves && !may_lag(cursor, consistency, next->sequence + 1)) || !copy_ahead(cursor, limits, entries))
         return false;
-    }
-    entries_settle(entries);
+    const struct walrus_entry *last = &entries->items[entries->count - 1];
+    const struct cursor_place after = {last->sequence + 1, last->offset + last->length + cursor->topic->delimiter_bytes};
+    if (reserves ? !reserve_try_locked(cursor, after, entries->count) : !may_lag(cursor, consistency, after.sequence))
+        return false;
     cursor->queue.last_read = (struct walrus_run){next->sequence, after.sequence};
-    cursor->ahead_next++;
+    cursor->ahead_next += entries->count;
     cursor->claims.position.sequence = after.sequence;
     cursor->claims.position.offset = after.offset;
     return true;
@@ -262,8 +276,10 @@ enum walrus_code cursor_read(struct walrus_cursor *handle, const struct walrus_r
     if (code != WALRUS_OK)
         return code;
     uint64_t first_before = handle->kept_first, end_before = handle->kept_end;
-    bool again = bounded.max_entries != 1 || (flags & (WALRUS_PEEK | WALRUS_KEEP)) != 0 ||
-                 !read_one_ahead(handle->shared, &bounded, &consistency, flags, entries);
+    bool again = (bounded.max_entries != 1 && !at_hand) || (flags & (WALRUS_PEEK | WALRUS_KEEP)) != 0 ||
+                 !read_at_hand(handle->shared, &bounded, &consistency, flags, entries);
+    if (again)
+        entries_reset(entries);
     if (again && at_hand) {
         code = error_set(error, WALRUS_E_WOULD_BLOCK, 0,
                          "the next entry of '%s' is not in memory; read without WALRUS_AT_HAND",

@@ -9,6 +9,8 @@
 
 /* The most that is read to find entries that are due later. A reservation ends where the reading does. */
 #define SCAN_BYTES_MAX (1U << 20)
+/* It is read in pieces, because the allocator would map new memory for a larger buffer each time. */
+constexpr size_t SCAN_PIECE_BYTES = 32 << 10;
 
 /*
  * The slot must not pass a job that was delivered or is not due, because a power cut would lose that job. But a cancel
@@ -24,7 +26,7 @@ static uint64_t end_of_untouched_locked(const struct group_cursor *cursor)
         return UINT64_MAX;
     if (set->held_entries > 0 || range->first < set->untouched_first || range->first >= set->untouched_end)
         return 0;
-    /* A read has cut its own entry off the first range. */
+    /* A read has cut its own entries off the first range. */
     for (unsigned i = 0; i < 2 && range && range->available && range_obeys_header(range); i++) {
         if (i > 0 && range->first != end)
             break;
@@ -34,13 +36,11 @@ static uint64_t end_of_untouched_locked(const struct group_cursor *cursor)
     return min_u64(end, set->untouched_end);
 }
 
-bool reserve_applies_locked(const struct group_cursor *cursor, const struct walrus_read_limits *limits,
-                            const struct walrus_consistency *consistency, unsigned flags)
+bool reserve_applies_locked(const struct group_cursor *cursor, const struct walrus_consistency *consistency,
+                            unsigned flags)
 {
     /* A power cut skips the reserved entries, so the reader must have asked for that. */
-    if ((flags & (WALRUS_RESERVE | WALRUS_KEEP)) != WALRUS_RESERVE)
-        return false;
-    if (limits->max_entries != 1 || consistency->mode != WALRUS_STRICTLY_AT_ONCE)
+    if ((flags & WALRUS_RESERVE) == 0 || consistency->mode != WALRUS_STRICTLY_AT_ONCE)
         return false;
     /* Without an id of the page cache, an open cannot trust the exact position, so a kill would skip entries too. */
     if (cursor->topic->log->io->cache_id == 0 || !atomic_load(&cursor->exists))
@@ -48,13 +48,14 @@ bool reserve_applies_locked(const struct group_cursor *cursor, const struct walr
     return cursor->checkpoint.moves == 0 && !cursor_is_ordered(cursor) && end_of_untouched_locked(cursor) != 0;
 }
 
-/* Where a new reservation should end if the reader stands at `next`. 0: none is needed, or none is possible now. */
-static uint64_t wanted_end_locked(struct group_cursor *cursor, uint64_t next)
+/* Where a new reservation should end after a read of `count` entries up to `next`. 0: none is needed or possible. */
+static uint64_t wanted_end_locked(struct group_cursor *cursor, uint64_t next, uint64_t count)
 {
     struct reservation *reservation = &cursor->reservation;
     struct topic_view view;
     uint64_t allowed = min_u64(pace_update(&reservation->pace), WALRUS_RESERVE_MAX);
-    if (allowed < reservation->min_entries || reservation->end > next + allowed / 2 ||
+    /* A reservation that does not cover the next read of this size saves no sync. */
+    if (allowed < max_u64(reservation->min_entries, count) || reservation->end > next + allowed / 2 ||
         atomic_load(&cursor->checkpoint.ahead_state) != AHEAD_IDLE)
         return 0;
     /* After a failed write the slot's version is unknown, so the position file could not name it. */
@@ -68,32 +69,46 @@ static uint64_t wanted_end_locked(struct group_cursor *cursor, uint64_t next)
     return end > max_u64(next, reservation->end) ? end : 0;
 }
 
+/* The first of these entries that is no plain job, or `end`. */
+static uint64_t end_of_plain_jobs(const struct walrus_entries *entries, uint64_t end)
+{
+    for (size_t i = 0; i < entries->count; i++) {
+        if (!entry_is_plain_job(&entries->items[i]))
+            return entries->items[i].sequence;
+    }
+    return end;
+}
+
 /* The reader would not get an entry that is due later, so a power cut must not lose it. Returns `end`, or less. */
 static uint64_t end_before_scheduled_locked(struct group_cursor *cursor, uint64_t first, uint64_t end)
 {
     if (!catalog_has(&cursor->topic->log->catalog, FORMAT_METADATA))
         return end;
-    const struct walrus_read_limits limits = {.max_bytes = SCAN_BYTES_MAX, .max_entries = (size_t)(end - first)};
     struct walrus_position position = {.sequence = first};
     struct walrus_entries entries = {0};
     uint64_t checked_end = first;
-    bool was_read = topic_read_entries(cursor->topic, &position, &limits, &entries, NULL) == WALRUS_OK;
-    for (size_t i = 0; was_read && i < entries.count && entries.items[i].sequence == checked_end; i++) {
-        if (!entry_is_plain_job(&entries.items[i])) {
+    for (uint64_t bytes = 0; checked_end < end && bytes < SCAN_BYTES_MAX;
+         bytes += position.offset - entries.items[0].offset) {
+        const struct walrus_read_limits limits = {.max_bytes = SCAN_PIECE_BYTES,
+                                                  .max_entries = (size_t)(end - checked_end)};
+        if (topic_read_lines(cursor->topic, &position, &limits, &entries, nullptr) != WALRUS_OK || entries.count == 0 ||
+            entries.items[0].sequence != checked_end)
+            break;
+        checked_end = end_of_plain_jobs(&entries, position.sequence);
+        if (checked_end < position.sequence) {
             cursor->reservation.scheduled_sequence = checked_end;
             break;
         }
-        checked_end++;
     }
     walrus_entries_free(&entries);
     return checked_end;
 }
 
-static void extend_locked(struct group_cursor *cursor, const struct checkpoint_step *step)
+static void extend_locked(struct group_cursor *cursor, const struct checkpoint_step *step, uint64_t count)
 {
     uint64_t next = step->after.sequence;
     uint64_t first = max_u64(next, cursor->reservation.end);
-    uint64_t end = wanted_end_locked(cursor, next);
+    uint64_t end = wanted_end_locked(cursor, next, count);
     if (end > first)
         end = end_before_scheduled_locked(cursor, first, end);
     if (end > first)
@@ -109,20 +124,20 @@ static bool consume_reserved_locked(struct group_cursor *cursor, struct cursor_p
     return true;
 }
 
-bool reserve_try_locked(struct group_cursor *cursor, struct cursor_place after)
+bool reserve_try_locked(struct group_cursor *cursor, struct cursor_place after, uint64_t count)
 {
     checkpoint_notice_locked(cursor);
-    if (wanted_end_locked(cursor, after.sequence) != 0 || !consume_reserved_locked(cursor, after))
+    if (wanted_end_locked(cursor, after.sequence, count) != 0 || !consume_reserved_locked(cursor, after))
         return false;
-    pace_count(&cursor->reservation.pace);
+    pace_count(&cursor->reservation.pace, count);
     return true;
 }
 
-static enum walrus_code wait_locked(struct group_cursor *cursor, const struct checkpoint_step *step, bool *again,
-                                    struct walrus_error *error)
+static enum walrus_code wait_locked(struct group_cursor *cursor, const struct checkpoint_step *step, uint64_t count,
+                                    bool *again, struct walrus_error *error)
 {
     if (!step->nonblock)
-        extend_locked(cursor, step);
+        extend_locked(cursor, step, count);
     if (consume_reserved_locked(cursor, step->after))
         return WALRUS_OK;
     if (step->nonblock || atomic_load(&cursor->checkpoint.ahead_state) == AHEAD_IDLE)
@@ -132,16 +147,16 @@ static enum walrus_code wait_locked(struct group_cursor *cursor, const struct ch
     return WALRUS_OK;
 }
 
-enum walrus_code reserve_step_locked(struct group_cursor *cursor, const struct checkpoint_step *step, bool *again,
-                                     struct walrus_error *error)
+enum walrus_code reserve_step_locked(struct group_cursor *cursor, const struct checkpoint_step *step, uint64_t count,
+                                     bool *again, struct walrus_error *error)
 {
     struct pace *pace = &cursor->reservation.pace;
     *again = false;
-    if (reserve_try_locked(cursor, step->after))
+    if (reserve_try_locked(cursor, step->after, count))
         return WALRUS_OK;
-    enum walrus_code code = wait_locked(cursor, step, again, error);
+    enum walrus_code code = wait_locked(cursor, step, count, again, error);
     pace_skip_wait(pace);
     if (code == WALRUS_OK && !*again)
-        pace_count(pace);
+        pace_count(pace, count);
     return code;
 }

@@ -1,5 +1,5 @@
 /*
- * reserve.h - strict reads of single entries that share a sync (WALRUS_RESERVE).
+ * reserve.h - strict reads that share a sync (WALRUS_RESERVE).
  *
  * The cursor's slot is made durable ahead of a fast reader, by as many entries as the group read in the last 10 ms. A
  * read within this reservation needs no sync, because no crash can repeat its entry. It only writes the exact position
@@ -20,14 +20,17 @@
 #include "store/consume/checkpoint.h"
 
 /* Whether a read with these arguments may use a reservation, as the cursor stands now. */
-bool reserve_applies_locked(const struct group_cursor *cursor, const struct walrus_read_limits *limits,
-                            const struct walrus_consistency *consistency, unsigned flags);
+bool reserve_applies_locked(const struct group_cursor *cursor, const struct walrus_consistency *consistency,
+                            unsigned flags);
 
-/* Stores that the entry before `after` is consumed, if that needs no sync and no reading. False: nothing is stored. */
-bool reserve_try_locked(struct group_cursor *cursor, struct cursor_place after);
+/*
+ * Stores that the `count` entries before `after` are consumed, if that needs no sync and no reading. False: nothing is
+ * stored.
+ */
+bool reserve_try_locked(struct group_cursor *cursor, struct cursor_place after, uint64_t count);
 
-/* As checkpoint_step_locked(), for a read to which reserve_applies_locked(). */
-enum walrus_code reserve_step_locked(struct group_cursor *cursor, const struct checkpoint_step *step, bool *again,
-                                     struct walrus_error *error);
+/* As checkpoint_step_locked(), for a read of `count` entries to which reserve_applies_locked(). */
+enum walrus_code reserve_step_locked(struct group_cursor *cursor, const struct checkpoint_step *step, uint64_t count,
+                                     bool *again, struct walrus_error *error);
 
 #endif

@@ -3,11 +3,13 @@
 
 #include <pthread.h>
 
+#include "base/bytes.h"
 #include "base/clock.h"
 #include "format/manifest.h"
 #include "store/files/position_file.h"
 #include "store/files/rollback.h"
 #include <walrus/walrus_backup.h>
+#include <walrus/walrus_lines.h>
 #include <walrus/walrus_undo.h>
 #include "../../support/short_calls.h"
 
@@ -99,6 +101,111 @@ static void a_fast_reader_shares_syncs_within_the_bound(void **state)
     jobs.cursor = NULL;
     close_jobs(temp, jobs);
     assert_false(file_exists(temp, POSITION_FILE_NAME));
+}
+
+static void append_joined_lines(struct walrus_topic *topic, size_t count)
+{
+    constexpr char line[] = "0123456789012345678\n";
+    constexpr size_t line_bytes = sizeof line - 1;
+    char text[1000 * line_bytes];
+    for (size_t at = 0; at < sizeof text; at += line_bytes)
+        memcpy(text + at, line, line_bytes);
+    for (size_t left = count * line_bytes; left > 0; left -= min_u64(left, sizeof text)) {
+        const struct walrus_slice slice = {text, min_u64(left, sizeof text) - 1};
+        OK(walrus_append_batch(topic, &slice, 1, WALRUS_LINES, nullptr, &failure));
+    }
+}
+
+static void read_batch(struct walrus_cursor *cursor, unsigned flags, uint64_t first, size_t count)
+{
+    const struct walrus_read_limits limits = {.max_bytes = 1 << 20, .max_entries = count};
+    struct walrus_entries entries = {};
+    OK(walrus_cursor_read(cursor, &limits, flags | WALRUS_RESERVE | WALRUS_LINES, &entries, &failure));
+    assert_int_equal(count_entries(&entries), count);
+    assert_int_equal(entries.items[0].sequence, first);
+    walrus_entries_free(&entries);
+}
+
+static void batches_share_syncs_within_the_bound(void **state)
+{
+    constexpr size_t batch = 300;
+    constexpr size_t batches = 60;
+    struct temp_log *temp = *state;
+    struct jobs jobs = open_fast(temp, 0);
+    append_joined_lines(jobs.topic, 2 * batch * batches);
+    for (uint64_t at = 0; at < batch * batches; at += batch) {
+        read_batch(jobs.cursor, WALRUS_KEEP, at, batch);
+        assert_int_equal(after_kill(temp), at + batch);
+        assert_in_range(after_cut(temp), at + batch, at + batch + min_u64(at, WALRUS_RESERVE_MAX));
+    }
+    assert_in_range(log_info_of(temp).checkpoints, 1, batches / 3);
+    OK(walrus_cursor_give_back(jobs.cursor, batch * batches - 7, 7, &failure));
+    assert_int_equal(after_kill(temp), batch * batches - 7);
+    assert_int_equal(after_cut(temp), batch * batches - 7);
+    close_jobs(temp, jobs);
+}
+
+static void a_batch_that_no_reservation_could_cover_reserves_nothing(void **state)
+{
+    constexpr size_t batch = WALRUS_RESERVE_MAX + 1;
+    struct temp_log *temp = *state;
+    struct jobs jobs = open_fast(temp, 0);
+    append_joined_lines(jobs.topic, 4 * batch);
+    for (uint64_t at = 0; at < 3 * batch; at += batch) {
+        read_batch(jobs.cursor, 0, at, batch);
+        assert_int_equal(after_cut(temp), at + batch);
+    }
+    close_jobs(temp, jobs);
+}
+
+/* The job lies several pieces of the search ahead. */
+static void a_job_for_later_among_joined_lines_is_never_reserved(void **state)
+{
+    constexpr size_t later = 7500;
+    struct temp_log *temp = *state;
+    struct jobs jobs = open_fast(temp, 0);
+    append_joined_lines(jobs.topic, later);
+    append_job(jobs.topic, nullptr, clock_realtime_ns() + HOUR_NS);
+    append_joined_lines(jobs.topic, later);
+    read_batch(jobs.cursor, 0, 0, 1); /* creates the cursor */
+    read_batch(jobs.cursor, 0, 1, WALRUS_RESERVE_MAX);
+    read_batch(jobs.cursor, 0, 1 + WALRUS_RESERVE_MAX, 10);
+    assert_int_equal(after_cut(temp), later);
+    close_jobs(temp, jobs);
+}
+
+static void several_entries_at_hand_keep_each_guarantee(void **state)
+{
+    constexpr uint64_t interval = 16;
+    static const size_t sizes[] = {2, 2, 15, 1, 3, interval, 2};
+    const struct walrus_consistency lazy = at_least_once(interval);
+    struct temp_log *temp = *state;
+    struct walrus_entries entries = {};
+    for (unsigned is_strict = 0; is_strict < 2; is_strict++) {
+        struct jobs jobs = open_fast(temp, ENTRIES);
+        append_job(jobs.topic, nullptr, clock_realtime_ns() + HOUR_NS);
+        struct walrus_cursor *cursor = open_cursor(jobs.topic, is_strict ? &strict : &lazy);
+        unsigned batches_at_hand = 0;
+        for (uint64_t at = 0, round = 0; at < ENTRIES; round++) {
+            const struct walrus_read_limits few = {.max_bytes = 8000, .max_entries = sizes[round % (sizeof sizes / sizeof *sizes)]};
+            if (walrus_cursor_read(cursor, &few, WALRUS_RESERVE | WALRUS_AT_HAND, &entries, nullptr) == WALRUS_OK)
+                batches_at_hand += entries.count > 1;
+            else
+                OK(walrus_cursor_read(cursor, &few, WALRUS_RESERVE, &entries, &failure));
+            assert_int_equal(entries.items[0].sequence, at);
+            assert_in_range(entries.count, 1, min_u64(few.max_entries, ENTRIES - at));
+            at += entries.count;
+            if (is_strict)
+                assert_int_equal(after_kill(temp), at);
+            else
+                assert_in_range(after_cut(temp), at - min_u64(at, interval), at - entries.count);
+        }
+        assert_in_range(batches_at_hand, 5, ENTRIES);
+        close_cursor(cursor);
+        close_jobs(temp, jobs);
+        temp_log_erase(temp);
+    }
+    walrus_entries_free(&entries);
 }
 
 static void a_slow_or_short_reader_reserves_nothing(void **state)
@@ -436,6 +543,10 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         LOG_TEST(a_fast_reader_shares_syncs_within_the_bound),
+        LOG_TEST(batches_share_syncs_within_the_bound),
+        LOG_TEST(a_batch_that_no_reservation_could_cover_reserves_nothing),
+        LOG_TEST(a_job_for_later_among_joined_lines_is_never_reserved),
+        LOG_TEST(several_entries_at_hand_keep_each_guarantee),
         LOG_TEST(a_slow_or_short_reader_reserves_nothing),
         LOG_TEST(a_pause_writes_the_position_back),
         LOG_TEST(other_consumers_get_the_entries_and_keep_their_guarantees),

@@ -222,6 +222,21 @@ class Local(MountTest):
         wait_until(lambda: self.cursor() * LINE_BYTES == len(got), "the rest is given back")
         self.same(got + self.cat("cat")[0], text)
 
+    def test_a_cat_gives_back_from_any_place_among_joined_lines(self):
+        self.start(text := lines(40000))
+        source = random.Random(SEED)
+        for number in range(8):
+            name = self.group(f"g{number}")
+            fd, got = self.read_into_batch(name)
+            # The end of a line, its first byte, or any other.
+            while (self.cursor(name) * LINE_BYTES - len(got)) < 2 * 4096:
+                got += os.read(fd, 4096)
+            got += os.read(fd, [source.randrange(200, 4096), 1, 99][number % 3])
+            os.close(fd)
+            begun = -(-len(got) // LINE_BYTES)
+            wait_until(lambda name=name, begun=begun: self.cursor(name) == begun, "the rest is given back")
+            self.same(got, text[:len(got)])
+
     def test_a_daemon_that_stops_gives_back_the_rest_of_a_batch(self):
         self.start(text := lines(40000))
         fd, got = self.read_into_batch()
@@ -270,17 +285,31 @@ class Local(MountTest):
         text = b"".join(iter(lambda: child.stdout.read(5000), b""))
         self.same(sorted(numbers_in(text)), list(range(60000)))
 
-    def largest_read(self, name, output):
-        """Of a cat with this standard output."""
+    @contextlib.contextmanager
+    def output(self, output):
+        """Gives the test, as a cat, this standard output."""
         before = os.dup(1)
         os.dup2(output, 1)
         try:
-            fd, _ = self.read_into_batch(name)
-            self.addCleanup(close, fd)
-            return max(map(len, self.read_all(fd)))
+            yield
         finally:
             os.dup2(before, 1)
             os.close(before)
+
+    def each_output(self):
+        """The daemon answers a cat that writes to a file in another way than one that writes to a pipe."""
+        reader, writer = os.pipe()
+        for kind, fd in {"pipe": writer, "file": os.open(self.work / "out", os.O_WRONLY | os.O_CREAT)}.items():
+            with self.output(fd):
+                yield kind
+            os.close(fd)
+        os.close(reader)
+
+    def largest_read(self, name, output):
+        with self.output(output):
+            fd, _ = self.read_into_batch(name)
+            self.addCleanup(close, fd)
+            return max(map(len, self.read_all(fd)))
 
     def test_reads_fit_one_write_to_a_pipe_unless_the_output_is_a_file(self):
         self.start(lines(30000))
@@ -353,13 +382,25 @@ class Local(MountTest):
     def test_at_least_once_a_batch_fits_one_read(self):
         """Else a kill of the daemon would skip the rest."""
         self.start(lines(20000))
-        name = self.group("lax", "--consistency", "at-least-once:1000")
         self.become_cat()
-        fd, count = self.open(f".drain/{name}"), 0
-        while part := os.read(fd, BUFFER_BYTES):
-            count += len(part) // LINE_BYTES
-            if len(part) > 3000:
-                self.assertEqual(self.cursor(name), count)
+        for kind in self.each_output():
+            name = self.group(kind, "--consistency", "at-least-once:1000")
+            fd, count = self.open(f".drain/{name}"), 0
+            while part := os.read(fd, BUFFER_BYTES):
+                count += len(part) // LINE_BYTES
+                if len(part) > 3000:
+                    self.assertEqual(self.cursor(name), count)
+
+    def test_batches_need_no_new_memory(self):
+        self.start(lines(200000), "-o", "compress=off")
+        daemon = pathlib.Path(f"/proc/{self.daemon()}")
+
+        def page_faults():
+            return int((daemon / "stat").read_text().rpartition(")")[2].split()[7])
+        before = page_faults()
+        self.assertEqual(len(self.cat("cat")[0]), 200000 * LINE_BYTES)
+        if not re.search("lib[at]san", (daemon / "maps").read_text()):
+            self.assertLess(page_faults() - before, 2500)  # the entries fill 5,000 pages
 
     def test_cats_share_a_group(self):
         self.start(lines(30000))
@@ -465,19 +506,33 @@ class Local(MountTest):
     def test_a_kill_of_the_daemon_loses_at_most_the_read_that_fails(self):
         self.start(lines(count := 60000), "-o", "revive,revive_reset=0")
         self.become_cat()
-        expected, failures = 0, 0
-        for number in [*self.read_through_kills("t", count), count]:
-            if number is None:
-                failures += 1
-                continue
-            self.assertIn((number - expected) * LINE_BYTES, range(failures * (64 << 10) + 1))
-            expected, failures = number + 1, 0
+        for kind in self.each_output():
+            expected, failures = 0, 0
+            for number in [*self.read_through_kills(self.group(kind), count), count]:
+                if number is None:
+                    failures += 1
+                    continue
+                self.assertIn((number - expected) * LINE_BYTES, range(failures * (64 << 10) + 1))
+                expected, failures = number + 1, 0
 
     def test_a_kill_of_the_daemon_skips_nothing_at_least_once(self):
         self.start(lines(count := 60000), "-o", "revive,revive_reset=0")
-        name = self.group("lax", "--consistency", "at-least-once:1000")
         self.become_cat()
-        self.same(set(self.read_through_kills(name, count)) - {None}, set(range(count)))
+        for kind in self.each_output():
+            name = self.group(kind, "--consistency", "at-least-once:1000")
+            got = [number for number in self.read_through_kills(name, count) if number is not None]
+            self.same(set(got), set(range(count)))
+            self.assertLessEqual(max(before + 1 - after for before, after in itertools.pairwise(got)), 1000)
+
+    def test_a_kill_between_two_reads_of_a_batch_loses_nothing(self):
+        self.start(text := lines(40000), "-o", "revive,revive_reset=0")
+        fd, got = self.read_into_batch()
+        self.addCleanup(close, fd)
+        for _ in range(3):
+            os.kill(pid := self.daemon(), signal.SIGKILL)
+            wait_until(lambda pid=pid: not is_running(pid), "the daemon dies")
+            got += b"".join(os.read(fd, 4096) for _ in range(70))
+        self.same(got + b"".join(self.read_all(fd)), text)
 
     def test_cat_drains_a_full_disk(self):
         self.log.mkdir()
@@ -496,7 +551,7 @@ class Remote(revive_remote.RemoteMount, Local):
     # These are about the mount's own disk and daemon, or need thousands of round trips.
     test_cat_drains_a_full_disk = test_a_kill_of_the_daemon_skips_nothing_at_least_once = None
     test_other_readers_take_only_what_they_need = test_a_file_that_holds_entries_gives_a_cat_one = None
-    test_a_kill_of_the_daemon_loses_at_most_256_kib = None
+    test_a_kill_of_the_daemon_loses_at_most_256_kib = test_batches_need_no_new_memory = None
 
     def log_flags(self):
         return ["-D", self.url, "--credential", "credential"]

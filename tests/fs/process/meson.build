@@ -47,6 +47,7 @@ python_tests = {
     'Local.test_a_pipe_that_nobody_reads_costs_its_size_and_one_entry',
     'Local.test_a_reader_that_inherits_the_descriptor_gets_one_entry',
     'Local.test_a_cat_that_ends_gives_back_the_rest_of_its_batch',
+    'Local.test_a_kill_between_two_reads_of_a_batch_loses_nothing',
     'Local.test_cat_writes_only_whole_lines_to_a_pipe',
     'Local.test_reads_fit_one_write_to_a_pipe_unless_the_output_is_a_file',
     'Local.test_stat_says_what_a_cat_that_cannot_write_has_taken',

@@ -1,5 +1,5 @@
 #!/bin/bash
-# A fast strict reader of single entries shares its syncs. A kill of the daemon neither loses nor repeats an entry.
+# A fast strict reader shares its syncs. A kill of the daemon neither loses nor repeats an entry.
 # shellcheck source=tests/fs/waits.sh
 . "$(dirname "$0")/../waits.sh"
 : "${WALRUS:?}"
@@ -42,6 +42,17 @@ expect "the lag" "group.default.lag 24217" "$(grep 'default.lag ' "$MNT/.stat/t"
 exec 5<&-
 sed -n p "$MNT/.drain/t" >>"$WORK/got"
 same "the entries" <(seq 30000) "$WORK/got"
+stop
+[[ ! -e $DATA/.positions ]] || fail "a closed log has a position file"
+
+# cat reserves too. Its first lines are too few for that, and it gets the others in batches.
+start -o "$settings"
+seq -f %04999.0f 3000 >>"$MNT/long"
+cat "$MNT/.drain/long" >"$WORK/got"
+same "the entries of cat" <(seq -f %04999.0f 3000) "$WORK/got"
+case $(stat -f -c %T "$DATA") in
+ext2/ext3 | xfs | btrfs | f2fs | tmpfs) [[ -e $DATA/.positions ]] || fail "cat has reserved nothing" ;;
+esac
 stop
 [[ ! -e $DATA/.positions ]] || fail "a closed log has a position file"
 finish

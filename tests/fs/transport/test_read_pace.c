@@ -20,6 +20,7 @@ struct cat {
     uint64_t take_ns; /* of a sync or a commit */
     uint64_t total_bytes;
     uint64_t reads;
+    bool writes_to_file;
 };
 
 static struct cat new_cat(uint64_t take_ns)
@@ -30,10 +31,10 @@ static struct cat new_cat(uint64_t take_ns)
 /* Reads once, and writes without a wait. Returns the bytes. */
 static uint64_t pass_on(struct cat *cat)
 {
-    uint64_t allowed = read_pace_allow(&cat->pace, cat->now_ns);
+    uint64_t allowed = read_pace_allow(&cat->pace, !cat->writes_to_file, cat->now_ns);
     uint64_t bytes = MAX(MIN(allowed, BUFFER_BYTES) / LINE_BYTES, 1) * LINE_BYTES;
     cat->now_ns += cat->take_ns;
-    read_pace_took(&cat->pace, bytes, cat->now_ns);
+    read_pace_took(&cat->pace, bytes, !cat->writes_to_file, cat->now_ns);
     cat->now_ns += 20000 + bytes;
     cat->total_bytes += bytes;
     cat->reads++;
@@ -67,6 +68,18 @@ static void a_fast_reader_soon_fills_its_buffer_on_any_disk(void **state)
         assert_true(pass_on_beyond(&cat, 5000000) > BUFFER_BYTES - LINE_BYTES);
         assert_in_range(cat.reads, 1, 300);
     }
+}
+
+static void a_reader_into_a_file_gets_batches_at_once_unless_it_is_slow(void **state)
+{
+    (void)state;
+    struct cat cat = new_cat(10000);
+    cat.writes_to_file = true;
+    assert_int_equal(pass_on_beyond(&cat, 4000), LINE_BYTES);
+    assert_true(pass_on_beyond(&cat, 1000000) > BUFFER_BYTES - LINE_BYTES);
+    assert_in_range(cat.now_ns, 0, 5 * MS);
+    cat.now_ns += MS * 1000 * 3600;
+    assert_int_equal(pass_on(&cat), LINE_BYTES);
 }
 
 static void waits_for_a_cpu_do_not_shrink_batches(void **state)
@@ -124,7 +137,7 @@ static void a_reader_that_found_nothing_starts_again(void **state)
     (void)state;
     struct cat cat = new_cat(200000);
     (void)pass_on_beyond(&cat, 5000000);
-    (void)read_pace_allow(&cat.pace, cat.now_ns);
+    (void)read_pace_allow(&cat.pace, true, cat.now_ns);
     read_pace_found_none(&cat.pace);
     cat.now_ns += MS * 1000 * 3600;
     cat.total_bytes = cat.reads = 0;
@@ -140,6 +153,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_first_reads_take_one_entry),
         cmocka_unit_test(a_fast_reader_soon_fills_its_buffer_on_any_disk),
+        cmocka_unit_test(a_reader_into_a_file_gets_batches_at_once_unless_it_is_slow),
         cmocka_unit_test(waits_for_a_cpu_do_not_shrink_batches),
         cmocka_unit_test(a_pipe_that_nobody_reads_costs_its_size_and_one_entry),
         cmocka_unit_test(a_slow_pipeline_stays_at_one_entry),
