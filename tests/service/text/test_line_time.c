@@ -170,6 +170,8 @@ static void the_last_write_gives_the_year(void **)
     struct file file = file_written_at("2027-01-01T00:00:05+01:00");
     expect(&file, "Dec 31 23:59:59 a", "2026-12-31T22:59:59");
     expect(&file, "Jan  1 00:00:05 a", "2026-12-31T23:00:05");
+    expect(&file, "Jan  2 00:00:05 a day after the last write", "2027-01-01T23:00:05");
+    expect(&file, "Jan  2 00:00:06 a", "2026-01-01T23:00:06");
     expect(&file, "Jan  3 00:00:00 a", "2026-01-02T23:00:00");
     expect(&file, "Feb 29 12:00:00 a", "2024-02-29T11:00:00");
     file.written_ns = file_written_at("2026-12-31T23:59:59+01:00").written_ns;
