@@ -8,6 +8,7 @@
 #define WALRUS_SERVICE_FRAMES_H
 
 #include <walrus/walrus_compress.h>
+#include <zstd.h>
 
 #include "service/base/wire.h"
 #include "service/core/service.h"
@@ -21,10 +22,19 @@
 enum walrus_code service_read_frames(struct service_topic *topic, uint64_t offset, void *list, size_t size, size_t *got,
                                      struct walrus_error *error);
 
-/* The same for the local back end. Returns the size of the list. */
-size_t frames_copy(struct walrus_topic *topic, uint64_t offset, uint8_t *list, size_t size);
+/* The same for a log in this process, but the list ends with the first frame that begins at or after `until`. */
+enum walrus_code service_read_frames_until(struct service_topic *topic, uint64_t offset, uint64_t until, void *list,
+                                           size_t size, size_t *got);
+
+/* Answers a QUERY_FRAMES for the local back end. Returns the size of the list. */
+struct query;
+size_t frames_copy(struct walrus_topic *topic, const struct query *read);
 
 /* Takes the next frame from a list, and returns its stored bytes. Returns NULL at the end. */
 const uint8_t *frames_next(struct wire_reader *list, struct walrus_frame *frame);
+
+/* Writes the frame's stream bytes to `text`. False if the frame is not sound. */
+[[nodiscard]] bool frames_decompress(ZSTD_DCtx *decompressor, const struct walrus_frame *frame, const uint8_t *stored,
+                                     uint8_t *text);
 
 #endif

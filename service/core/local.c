@@ -701,7 +701,7 @@ static enum walrus_code local_query(struct service *service, struct query *query
         return (query->at_hand ? walrus_read_stream_cached : walrus_read_stream)(
             topic, query->position, query->start, query->bytes, query->count, query->got, error);
     case QUERY_FRAMES:
-        *query->got = frames_copy(topic, query->start, query->bytes, query->count);
+        *query->got = frames_copy(topic, query);
         return WALRUS_OK;
     case QUERY_TOPIC_INFO:
     case QUERY_TOPIC_INFO_CURRENT:

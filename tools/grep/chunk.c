@@ -2,8 +2,6 @@
 
 #include <string.h>
 
-#include <isa-l/crc.h>
-
 #include "service/base/array.h"
 
 static enum chunk_fault decompress(struct chunk *chunk)
@@ -15,12 +13,7 @@ static enum chunk_fault decompress(struct chunk *chunk)
         chunk->decompressor = ZSTD_createDCtx();
     if (text == NULL || chunk->stored.failed || chunk->decompressor == NULL)
         return CHUNK_NO_MEMORY;
-    if (frame->stored_bytes == frame->stream_bytes)
-        memcpy(text, chunk->stored.bytes, frame->stream_bytes);
-    else if (ZSTD_decompressDCtx(chunk->decompressor, text, frame->stream_bytes, chunk->stored.bytes,
-                                 frame->stored_bytes) != frame->stream_bytes)
-        return CHUNK_DAMAGED;
-    return ~crc32_iscsi(text, (int)frame->stream_bytes, ~0U) == frame->crc ? CHUNK_SOUND : CHUNK_DAMAGED;
+    return frames_decompress(chunk->decompressor, frame, chunk->stored.bytes, text) ? CHUNK_SOUND : CHUNK_DAMAGED;
 }
 
 bool chunk_adds_newline(enum walrus_framing framing, const struct walrus_entry *entry)

@@ -86,6 +86,7 @@ static enum walrus_code send_query(struct client *client, const struct query *qu
     exchange_begin(&exchange, client, &arguments);
     if (query->kind == QUERY_TOPIC_OPEN)
         own.opened = &opened;
+    exchange.takes_packs = query->kind == QUERY_ENTRIES;
     if (query->cursor != NULL) {
         code = cursors_resolve(&exchange, query->cursor, &cursor, error);
         own.cursor = &cursor;
@@ -114,6 +115,13 @@ static enum walrus_code ask_about_gaps(struct client *client, const struct query
     return code;
 }
 
+static enum walrus_code seek_offset(struct client *client, const struct query *query, struct walrus_error *error)
+{
+    bool is_found = false;
+    const enum walrus_code code = stream_seek(query, &is_found, error);
+    return code != WALRUS_OK || is_found ? code : send_query(client, query, error);
+}
+
 static enum walrus_code find_answer(struct service *service, struct query *query, struct walrus_error *error)
 {
     struct client *client = service->own;
@@ -130,6 +138,8 @@ static enum walrus_code find_answer(struct service *service, struct query *query
             return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN,
                                 "cannot read from another machine without waiting");
         return stream_read(query, error);
+    case QUERY_SEEK_OFFSET:
+        return seek_offset(client, query, error);
     case QUERY_STREAM_AFTER:
     case QUERY_STREAM_GONE:
         return ask_about_gaps(client, query, error);

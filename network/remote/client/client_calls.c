@@ -317,6 +317,7 @@ bool calls_answer_locked(struct client *client, struct gateway_header header, st
         return false;
     unlist_locked(client, call);
     call->code = header.kind;
+    call->is_packed = header.kind == WALRUS_OK && (header.flags & GATEWAY_PACKED) != 0;
     call->connection = client->status.connections;
     call->reply = *body;
     *body = (struct buffer){0};

@@ -71,13 +71,36 @@ static void close_unwanted_cursor_locked(struct client *client, struct call *ope
         client_close_cursor_locked(client, open->session, open->serial);
 }
 
-static int run_exchange(struct connection *connection, uint32_t call_number, const struct walrus_slice *payloads,
-                        size_t payload_count, uint32_t *reply_code)
+bool client_takes_packs_locked(const struct client *client)
 {
-    struct exchange *exchange = (struct exchange *)connection;
+    return client->plain_connection == 0 || client->plain_connection != client->status.connections;
+}
+
+bool client_note_packs_refused(struct client *client, const struct call *call)
+{
+    if (call->kind != GATEWAY_READ_PACKED || call->code != WALRUS_E_VERSION)
+        return false;
+    pthread_mutex_lock(&client->mutex);
+    client->plain_connection = call->connection;
+    pthread_mutex_unlock(&client->mutex);
+    return true;
+}
+
+/* False if the call has brought nothing that the caller could use. */
+static bool complete_packed_read(const struct exchange *exchange, struct call *call)
+{
+    if (call->is_packed)
+        return entries_add_payloads(exchange->client, exchange->arguments->topic, call);
+    return !client_note_packs_refused(exchange->client, call);
+}
+
+/* As the connection's `exchange`. EAGAIN: the request must be sent again without `takes_packs`. */
+static int send_once(struct exchange *exchange, const struct walrus_slice *payloads, size_t payload_count,
+                     uint32_t *reply_code)
+{
+    struct connection *connection = &exchange->connection;
     struct walrus_error error = {0};
     uint64_t bytes = connection->request.length;
-    (void)call_number; /* always CONTROL_OPERATE */
     for (size_t i = 0; i < payload_count; i++)
         bytes += payloads[i].length;
     if (bytes > GATEWAY_BODY_MAX)
@@ -98,11 +121,19 @@ static int run_exchange(struct connection *connection, uint32_t call_number, con
     if (early != NULL) {
         call_free(call);
         call = early;
+    } else if (exchange->takes_packs) {
+        pthread_mutex_lock(&exchange->client->mutex);
+        call->kind = client_takes_packs_locked(exchange->client) ? GATEWAY_READ_PACKED : GATEWAY_OPERATE;
+        pthread_mutex_unlock(&exchange->client->mutex);
     }
     if ((early != NULL ? call_await : call_start_and_await)(exchange->client, call, &error) != WALRUS_OK) {
         *reply_code = error.code;
         row_put(&connection->body, &row_error, &error);
         return 0;
+    }
+    if (call->kind == GATEWAY_READ_PACKED && !complete_packed_read(exchange, call)) {
+        call_free(call);
+        return EAGAIN;
     }
     *reply_code = call->code;
     connection->body = call->reply;
@@ -112,6 +143,18 @@ static int run_exchange(struct connection *connection, uint32_t call_number, con
     exchange->answered_by = call->connection;
     call_free(call);
     return 0;
+}
+
+static int run_exchange(struct connection *connection, uint32_t call_number, const struct walrus_slice *payloads,
+                        size_t payload_count, uint32_t *reply_code)
+{
+    struct exchange *exchange = (struct exchange *)connection;
+    (void)call_number; /* always CONTROL_OPERATE */
+    const int status = send_once(exchange, payloads, payload_count, reply_code);
+    if (status != EAGAIN)
+        return status;
+    exchange->takes_packs = false;
+    return send_once(exchange, payloads, payload_count, reply_code);
 }
 
 void exchange_begin(struct exchange *exchange, struct client *client, const struct mutation *arguments)

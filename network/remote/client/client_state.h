@@ -26,7 +26,9 @@ struct client;
 struct stream_reader {
     uint64_t last_start; /* the last read */
     uint64_t last_count;
-    uint64_t last_end; /* includes the rest of its entry, if that was read too */
+    uint64_t last_end;         /* includes the rest of its entry, if that was read too */
+    uint64_t run_start;        /* from where it has read in sequence */
+    struct unpacker *unpacker; /* while its parts may be packed */
     struct stream_part *parts;
     unsigned part_count;
     uint64_t window_bytes; /* how far it asks ahead */
@@ -36,6 +38,7 @@ struct stream_reader {
     uint64_t connection; /* on which the parts were asked for */
     bool is_busy;
     bool is_outdated;
+    bool refuses_frames;        /* some were of no use */
     struct stream_reader *prev; /* NULL unless it is among client->readers */
     struct stream_reader *next;
 };
@@ -62,6 +65,7 @@ struct call {
     uint64_t connection; /* the number of the one that brought the reply */
     uint32_t connect_ms; /* see struct query */
     bool is_change;
+    bool is_packed; /* the reply has GATEWAY_PACKED */
     bool persists;  /* it is sent again even if nobody waits for it */
     bool is_sent;   /* it is in client->sent, not in client->queue */
     bool is_done;   /* it is in neither */
@@ -109,6 +113,7 @@ struct client {
     struct known_cursor *cursors;  /* by holder number */
     struct stream_reader *readers; /* that read ahead */
     _Atomic uint64_t ahead_bytes;  /* without a family */
+    uint64_t plain_connection;     /* the last one whose node did not know GATEWAY_READ_PACKED */
     struct call *early_calls[CLIENT_EARLY_CALLS];
     _Atomic uint64_t early_count; /* of all that were started */
     struct client_event *events;
@@ -221,6 +226,7 @@ struct exchange {
     uint64_t session;
     uint64_t asked_ns;
     uint64_t answered_by; /* the number of the connection */
+    bool takes_packs;     /* it is a read of entries, whose payloads may come from the stream */
 };
 
 void exchange_begin(struct exchange *exchange, struct client *client, const struct mutation *arguments);
@@ -228,6 +234,12 @@ void exchange_end(struct exchange *exchange);
 
 /* A call for a request without payloads. NULL without memory. */
 struct call *client_operation_call(const struct operation_request *request);
+
+/* Whether the node may know GATEWAY_READ_PACKED. */
+bool client_takes_packs_locked(const struct client *client);
+
+/* Notes and returns whether the node has refused this call because it is too old to send packs. */
+bool client_note_packs_refused(struct client *client, const struct call *call);
 
 /* Queues the closing of a cursor handle of the session. */
 void client_close_cursor_locked(struct client *client, uint64_t session, uint64_t number);
@@ -308,12 +320,24 @@ void early_forget_locked(struct client *client, bool all);
 
 /* ---- client_stream.c ---- */
 
+/* A flag of its query: the node has said that these bytes are packed, so even a short read takes frames. */
+constexpr uint32_t STREAM_IS_PACKED = 1;
+
 enum walrus_code stream_read(const struct query *query, struct walrus_error *error);
+
+/* Answers a QUERY_SEEK_OFFSET from the frames that were asked for. Sets `*is_found` to false if a node must be asked.
+ */
+enum walrus_code stream_seek(const struct query *query, bool *is_found, struct walrus_error *error);
 
 /* These drop what was read ahead: for a handle, for idle readers, and for those that a mutation concerns. */
 void stream_close_locked(struct client *client, struct service_topic *topic);
 void stream_tidy_locked(struct client *client);
 void stream_note_change_locked(struct client *client, uint64_t kind, uint64_t topic_id);
+
+/* ---- client_entries.c ---- */
+
+/* Turns a packed reply to a read of entries into the usual one. False if the node must be asked for that. */
+[[nodiscard]] bool entries_add_payloads(struct client *client, struct service_topic *topic, struct call *call);
 
 /* ---- client_events.c ---- */
 

@@ -18,6 +18,7 @@
 #include "service/core/refusals.h"
 #include "network/remote/gateway/access.h"
 #include "network/remote/gateway/additions.h"
+#include "network/remote/gateway/packed_reads.h"
 #include "network/remote/gateway/session_file.h"
 #include "service/request/reply.h"
 
@@ -141,7 +142,13 @@ static enum walrus_code execute_read(struct served_call *call, struct read_posit
     struct request_results results;
     const struct result_sinks sinks = reply_begin(&reply, &call->request);
     enum walrus_code code = request_execute(&caller, &call->request, &sinks, &results, &call->error);
-    reply_finish(&reply, &results, code);
+    const bool takes_columns =
+        call->header.kind == GATEWAY_READ_PACKED && call->request.number == READ_OPERATION(QUERY_ENTRIES);
+    if (code == WALRUS_OK && takes_columns &&
+        packed_put_columns(call->request.arguments.topic, &entries, &results.position, &call->reply))
+        call->flags |= GATEWAY_PACKED;
+    else
+        reply_finish(&reply, &results, code);
     if (results.topic != NULL)
         topic_put_info(results.topic, &call->reply);
     request_results_end(&results);
@@ -150,7 +157,7 @@ static enum walrus_code execute_read(struct served_call *call, struct read_posit
 }
 
 /* The reply starts with the position after the bytes. */
-static enum walrus_code read_stream(struct served_call *call)
+static enum walrus_code read_plain_stream(struct served_call *call, bool has_bounds)
 {
     const struct mutation *read = &call->request.arguments;
     struct read_positions positions = {0};
@@ -163,7 +170,7 @@ static enum walrus_code read_stream(struct served_call *call)
     bool is_whole = code == WALRUS_OK && call->reply.length == whole_length;
     if (kept != NULL)
         positions_end(&call->client->positions, kept, is_whole ? &positions.stream : NULL);
-    if (is_whole && read->count > 0 && call->header.kind == GATEWAY_READ_BOUNDED)
+    if (is_whole && read->count > 0 && has_bounds)
         code = additions_put_bounds(read->topic, hint, read->sequence, &positions.stream, &call->reply, &call->error);
     if (!call->reply.failed) {
         wire_store64(call->reply.bytes + GATEWAY_HEADER_BYTES, positions.stream.sequence);
@@ -173,14 +180,27 @@ static enum walrus_code read_stream(struct served_call *call)
     return code;
 }
 
-static enum walrus_code answer_read(struct served_call *call)
+static enum walrus_code read_stream(struct served_call *call, uint64_t options)
+{
+    const struct mutation *read = &call->request.arguments;
+    if (call->header.kind != GATEWAY_READ_PACKED)
+        return read_plain_stream(call, call->header.kind == GATEWAY_READ_BOUNDED);
+    const bool follows_part = (options & GATEWAY_FOLLOWS_PART) != 0;
+    if (!packed_put_frames(read->topic, read->sequence, read->count, follows_part, &call->reply))
+        return read_plain_stream(call, (options & GATEWAY_ELSE_BOUNDED) != 0);
+    call->flags |= GATEWAY_PACKED;
+    return WALRUS_OK;
+}
+
+/* The options are those of GATEWAY_READ_PACKED. */
+static enum walrus_code answer_read(struct served_call *call, uint64_t options)
 {
     const struct operation_request *request = &call->request;
     struct read_positions positions = {0};
     if (request->number == READ_OPERATION(QUERY_TOPIC_OPEN) && (request->arguments.flags & WALRUS_CREATE) != 0)
         return call_fail_malformed(call);
     if (request->number == READ_OPERATION(QUERY_STREAM))
-        return read_stream(call);
+        return read_stream(call, options);
     return execute_read(call, request->arguments.topic != NULL ? &positions : NULL);
 }
 
@@ -295,12 +315,20 @@ static bool shows_end(const struct served_call *call)
     return read->sequence > info.next_offset || read->count > info.next_offset - read->sequence;
 }
 
+static bool kind_fits_operation(const struct served_call *call)
+{
+    const unsigned number = call->request.number;
+    return call->header.kind == GATEWAY_OPERATE || number == READ_OPERATION(QUERY_STREAM) ||
+           (call->header.kind == GATEWAY_READ_PACKED && number == READ_OPERATION(QUERY_ENTRIES));
+}
+
 static enum walrus_code operate(struct served_call *call, struct wire_reader *body, bool *is_pending)
 {
     struct remote_client *client = call->client;
     struct operation_request *request = &call->request;
     struct walrus_error error;
-    call->serial = wire_number(body);
+    const uint64_t serial_or_options = wire_number(body);
+    call->serial = call->header.kind != GATEWAY_READ_PACKED ? serial_or_options : 0;
     enum walrus_code opened = open_topics(call, body);
     struct operation_source source = {*body, find_topic, find_cursor, call, ENTRIES_MAX};
     enum walrus_code code = request_decode(&source, request, &error);
@@ -311,7 +339,7 @@ static enum walrus_code operate(struct served_call *call, struct wire_reader *bo
         return call_fail_malformed(call);
     if (code != WALRUS_OK)
         return code;
-    if (call->header.kind == GATEWAY_READ_BOUNDED && request->number != READ_OPERATION(QUERY_STREAM))
+    if (!kind_fits_operation(call))
         return call_fail_malformed(call);
     call->awaits_result = call->serial != 0 && sessions_recall(client->shard->sessions, client->token, call->serial,
                                                                NULL, NULL) != RECALL_NEW;
@@ -325,7 +353,7 @@ static enum walrus_code operate(struct served_call *call, struct wire_reader *bo
         return code;
     if (call->serial != 0)
         return submit(call, is_pending);
-    code = answer_read(call);
+    code = answer_read(call, serial_or_options);
     /* The read has waited for changes that the first check may not have seen. */
     if (code == WALRUS_OK && operation_of(request->number)->barrier != BARRIER_NONE)
         code = check_access(call, request->number, &request->arguments);
@@ -452,6 +480,7 @@ static enum walrus_code run(struct served_call *call, bool *is_pending)
     switch (call->header.kind) {
     case GATEWAY_OPERATE:
     case GATEWAY_READ_BOUNDED:
+    case GATEWAY_READ_PACKED:
         return operate(call, &body, is_pending);
     case GATEWAY_REQUEST:
         return answer_named(call, &body);

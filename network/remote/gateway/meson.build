@@ -9,6 +9,7 @@ service_sources += files(
   'intents.c',
   'session_file.c',
   'notices.c',
+  'packed_reads.c',
   'positions.c',
   'served_shard.c',
   'session_upkeep.c',

@@ -26,13 +26,21 @@ enum gateway_call {
     GATEWAY_PING = 6,
     GATEWAY_BYE = 7,
     GATEWAY_READ_BOUNDED = 8, /* as GATEWAY_OPERATE with a read of bytes; the reply adds the bounds of the entries */
+    GATEWAY_READ_PACKED = 9,  /* likewise, or with a read of entries; the reply may have GATEWAY_PACKED */
     GATEWAY_CALL_END
 };
 
 static inline bool gateway_call_has_operation(uint32_t kind)
 {
-    return kind == GATEWAY_OPERATE || kind == GATEWAY_READ_BOUNDED;
+    return kind == GATEWAY_OPERATE || kind == GATEWAY_READ_BOUNDED || kind == GATEWAY_READ_PACKED;
 }
+
+/* The options of GATEWAY_READ_PACKED, which stand in the place of the serial. */
+#define GATEWAY_ELSE_BOUNDED 1U /* a reply that is not packed has the bounds of the entries */
+#define GATEWAY_FOLLOWS_PART 2U /* the client has asked for the bytes before, and so for a frame that begins there */
+
+/* The most that the columns of a packed reply take once they are decompressed. */
+#define GATEWAY_COLUMNS_BYTES_MAX ((size_t)4 << 20)
 
 /* What a client wants to hear of, in HELLO. */
 #define GATEWAY_HEAR_CHANGES 1U /* every change other than appending, syncing and consuming */
@@ -57,6 +65,8 @@ static inline bool gateway_call_has_operation(uint32_t kind)
  * Nothing else in the reply counts.
  */
 #define GATEWAY_FOREIGN 16U
+/* A flag of a reply to GATEWAY_READ_PACKED: it has frames in place of bytes, or entries without their payloads. */
+#define GATEWAY_PACKED 32U
 
 /* What a server says of the shard that it serves. 0: none, or unknown. */
 struct gateway_names {

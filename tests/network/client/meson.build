@@ -19,6 +19,12 @@ foreach name, classes : {'round trips': ['Counts', 'BusyTopic', 'Spread'], 'read
     depends: [walrusfs, walrus_tool] + node_libraries, suite: ['programs', 'threads', 'long'], timeout: 200)
 endforeach
 
+foreach name, suite : {'Packs': ['programs', 'threads'], 'Changes': ['programs', 'threads', 'long'], 'Shards': ['plain', 'long'],
+                       'Released': ['plain', 'long']}
+  test('remote packs' + (name == 'Packs' ? '' : ' ' + name.to_lower()), python, args: [files('test_packs.py'), name],
+    env: client_environment, depends: [walrusfs, walrus_tool] + node_libraries, suite: suite, timeout: 300)
+endforeach
+
 foreach name, suite : {'Dead': ['programs', 'threads'], 'Behind': ['programs', 'threads'], 'Refused': ['programs', 'threads'], 'Stopped': 'plain', 'Unreachable': 'plain',
                        'Results': ['programs', 'threads'], 'Distant': 'plain', 'Shards': 'plain'}
   test('remote outage ' + name.to_lower(), python, args: [files('test_outage.py'), name], env: client_environment,

@@ -14,6 +14,7 @@ class Proxy(contextlib.AbstractContextManager):
         self.port = self.listener.getsockname()[1]
         self.sockets = []
         self.loses_replies = False
+        self.reply_bytes = 0  # all that the node has sent
         self.before_request = lambda: None  # runs before the node gets each part of what a client sends
         threading.Thread(target=self.accept, daemon=True).start()
 
@@ -48,7 +49,9 @@ class Proxy(contextlib.AbstractContextManager):
         has_lost = False
         with contextlib.suppress(OSError):
             while part := source.recv(1 << 20):
-                if not is_reply:
+                if is_reply:
+                    self.reply_bytes += len(part)
+                else:
                     self.before_request()
                 has_lost = has_lost or (is_reply and self.loses_replies)
                 if not has_lost:
