@@ -139,7 +139,8 @@ server; without it, the topic waits until you have changed its mode there.
 
 The manual's page _limits.md_ has those that ordinary use can meet. These are rarer:
 
-- A short file that was only touched is reported, because the same bytes could hide lost lines. Leave it out with *--exclude*.
+- An empty or short file that was only touched is reported, because a file that was truncated can have the same bytes and times.
+  Create logs with *touch -a*, which is not reported, or leave the file out with *--exclude*.
 - A short file that was replaced is reported, because it may be the service's next file with the same banner. Keep its rotations
   beside it.
 - An edit can be noticed late. A file of over 64 KiB that has also grown is compared in full only when it has doubled, is rotated

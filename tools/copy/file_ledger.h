@@ -215,6 +215,7 @@ enum report_kind : uint8_t {
     REPORT_IDLE_GONE,
     REPORT_IDLE_REUSED,
     REPORT_REWRITTEN,
+    REPORT_STILL_EMPTY, /* but with a new time */
     REPORT_SAME_BYTES,
     REPORT_SAME_BANNER,
     REPORT_SHORT_COPY,

@@ -217,6 +217,9 @@ static enum report_kind loss_of(const struct planner *planner, const struct draf
     /* PostgreSQL can have a file for each weekday, which it truncates after a week. Most edits keep the first line. */
     if (was_idle && file != nullptr && planner->texts->start(file).mark.first_sum != row->mark.first_sum)
         return REPORT_IDLE_REUSED;
+    /* The access time does not show a touch, because copytruncate can read and truncate in one tick of the clock. */
+    if (file != nullptr && file->status.size == 0 && row->size == 0)
+        return REPORT_STILL_EMPTY;
     if (file != nullptr || (draft->live != nullptr && row->state <= ROW_IDLE))
         return REPORT_REWRITTEN;
     return was_idle ? REPORT_IDLE_GONE : REPORT_GONE;

@@ -77,6 +77,8 @@ void file_tell_report(struct route *route, const struct plan_report *report)
         [REPORT_REWRITTEN] =
             "it was rewritten or replaced, and no other file has its lines; the new text is copied from "
             "its start, so lines may also be repeated",
+        [REPORT_STILL_EMPTY] = "it was touched, or filled and truncated; create a log with `touch -a`, and name the "
+                               "directory of its rotations",
         [REPORT_SAME_BYTES] =
             "was touched, or written again with the same bytes, which are then missing; append to a log",
         [REPORT_SAME_BANNER] =

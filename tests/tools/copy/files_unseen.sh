@@ -41,6 +41,15 @@ put app.log 1
 rotate
 ends 65 away
 said "missed any lines after byte 0 of the file that was '$PWD/away/app.log'"
+said "filled and truncated"
+quiet away
+# That can leave the same three times as a touch, so a touch is told too. The remedy that the message names works.
+tick
+touch away/app.log
+ends 65 away
+said "it was touched, or .*touch -a"
+tick
+touch -a away/app.log
 quiet away
 begin beside
 rule copytruncate dateext "extension .log"
