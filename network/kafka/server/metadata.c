@@ -155,11 +155,19 @@ static void put_by_uuid(struct metadata *metadata, const uint8_t *uuid)
     put_topic(metadata, (struct walrus_slice){has_name ? topic.name : NULL, strlen(topic.name)}, &topic);
 }
 
+/* A credential with a directory can create no name without it, so only the rest must be portable. */
+static const char *name_in_own_directory(const struct credential *credential, const char *name)
+{
+    const size_t length = strlen(credential->into);
+    const bool is_inside = length > 0 && strncmp(name, credential->into, length) == 0 && name[length] == '/';
+    return is_inside ? name + length + 1 : name;
+}
+
 /* The topic stays unknown, not invalid, because a consumer may wait until it is created in another way. */
 static bool check_portable(const struct kafka_request *request, const char *name)
 {
-    size_t length = strlen(name);
-    if (length <= PORTABLE_NAME_MAX && strspn(name, PORTABLE_CHARACTERS) == length)
+    const char *rest = name_in_own_directory(request->user, name);
+    if (strlen(name) <= PORTABLE_NAME_MAX && strspn(rest, PORTABLE_CHARACTERS) == strlen(rest))
         return true;
     kafka_log_refusal(request,
                       "topic '%s' does not exist, and is not created on demand; that needs a name of at most %d "

@@ -73,6 +73,9 @@ class Rights(ServerCase):
         self.assertEqual(wire.create("elsewhere").error, rig.TOPIC_DENIED)
         wire.describe("by-itself", creates=1)
         self.assertFalse((self.server.mount / "by-itself").exists())
+        for name, is_made in ("web1/new", True), ("web1/a b", False), ("web10/new", False), ("web1-new", False):
+            wire.describe(name, creates=1)
+            self.assertEqual((self.server.mount / name).exists(), is_made, name)
         wire = self.login("write")
         for configs in dict(retention_ms=1), dict(retention_bytes=1), dict(cleanup_policy="compact"):
             self.assertEqual(wire.create("made", **configs).error, rig.TOPIC_DENIED, configs)
