@@ -193,6 +193,9 @@ static enum walrus_code parse_limit(struct value_text value, const char *text, s
         return invalid("retention", text, (rule->mode == WALRUS_RETAIN_AGE ? age_advice : size_advice)(verdict), error);
     if (amount && *amount == 0)
         return invalid("retention", text, "the limit must be more than 0; 'all' keeps everything", error);
+    /* No block is that small, so the unit was forgotten, and nearly everything would be freed. */
+    if (parsed->total_bytes > 0 && parsed->total_bytes < 1024)
+        return invalid("retention", text, "a total must be at least 1K; add a unit, as in total:100G", error);
     if (parsed->total_bytes > WALRUS_TOTAL_BYTES_MAX)
         return invalid("retention", text, "a total must be less than 64P", error);
     return WALRUS_OK;

@@ -118,7 +118,7 @@ static bool is_healthy(struct server *server, struct buffer *problem)
     }
     if (space.lacks_room) {
         buffer_printf(problem,
-                      "the disk is full, so appends are refused; free space, or set a retention such as total:SIZE");
+                      "the disk is full, so appends are refused; free space, or set or lower a retention total:SIZE");
         return false;
     }
     for (const struct extension *extension = extension_next(server->options, NULL); extension != NULL;

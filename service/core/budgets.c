@@ -68,6 +68,8 @@ const char *budget_condition(const struct walrus_budget *budget)
 {
     if (budget->state == WALRUS_BUDGET_SUFFICES)
         return "has room";
+    if (budget->state == WALRUS_BUDGET_SHRINKS)
+        return "total shrunk";
     return budget->state == WALRUS_BUDGET_FREES ? "total reached" : "total exceeded";
 }
 
@@ -107,7 +109,10 @@ static void describe_freeing(const struct walrus_budget *budget, char *text, siz
     char limit[PART_BYTES];
     const uint64_t now_ns = realtime_ns();
     (void)age_in_words(now_ns > budget->oldest_ns ? (now_ns - budget->oldest_ns) / 1'000'000 : 0, kept);
-    if (budget->age_limit_ms == 0)
+    if (budget->state == WALRUS_BUDGET_SHRINKS)
+        (void)snprintf(text, size, ", because the disk was full; '%s' keeps about %s; free space, or lower the total",
+                       budget->topic, kept);
+    else if (budget->age_limit_ms == 0)
         (void)snprintf(text, size, ", so its largest topics lose their oldest entries; '%s' keeps about %s",
                        budget->topic, kept);
     else
@@ -135,11 +140,13 @@ static void describe_excess(const struct walrus_budget *budget, char *text, size
 const char *budget_note(const struct walrus_budget *budget, char text[BUDGET_NOTE_BYTES])
 {
     char limit[PART_BYTES];
-    const bool is_met = budget->state == WALRUS_BUDGET_FREES;
+    const bool shrinks = budget->state == WALRUS_BUDGET_SHRINKS;
+    const bool is_met = shrinks || budget->state == WALRUS_BUDGET_FREES;
+    const char *verb = shrinks ? "has lost entries within" : is_met ? "has reached" : "exceeds";
     const bool is_log = budget->directory[0] == '\0';
-    const int length = snprintf(text, BUDGET_NOTE_BYTES, "%s%.*s%s %s its total of %s", is_log ? "the log" : "'",
-                                (int)WALRUS_NAME_MAX, budget->directory, is_log ? "" : "'",
-                                is_met ? "has reached" : "exceeds", size_in_words(budget->limit_bytes, limit));
+    const int length =
+        snprintf(text, BUDGET_NOTE_BYTES, "%s%.*s%s %s its total of %s", is_log ? "the log" : "'", (int)WALRUS_NAME_MAX,
+                 budget->directory, is_log ? "" : "'", verb, size_in_words(budget->limit_bytes, limit));
     (is_met ? describe_freeing : describe_excess)(budget, text + length, BUDGET_NOTE_BYTES - (size_t)length);
     return text;
 }

@@ -209,7 +209,7 @@ static void add_budgets(struct page *page, const char *directory)
              .help = "Disk space of the topics that share that total."},
             {.number = budget_needs_attention(budget),
              .metric = "walrus_budget_attention",
-             .help = "1 if the total is exceeded, or frees entries before their age limit."}};
+             .help = "1 if the total is exceeded, or frees entries before their age limit or for a full disk."}};
         static_assert(sizeof figures / sizeof *figures == sizeof page->of_budgets / sizeof *page->of_budgets);
         if (directory != nullptr && strcmp(directory, budget->directory) != 0) {
             continue;

@@ -45,6 +45,7 @@ enum walrus_budget_state {
     WALRUS_BUDGET_JOBS_STAY,  /* it is exceeded, mostly because of unfinished jobs or dead letters */
     WALRUS_BUDGET_RULE_KEEPS, /* likewise, because of topics with the retention `all` or `consumed` */
     WALRUS_BUDGET_TOO_SMALL,  /* likewise, because of the newest blocks of its topics */
+    WALRUS_BUDGET_SHRINKS,    /* it frees entries within its limit, because the disk is full */
     WALRUS_BUDGET_STATE_COUNT
 };
 
@@ -55,7 +56,7 @@ struct walrus_budget {
     enum walrus_budget_state state;
     /* The rest describes the topic that has the largest part in that state. */
     const char *topic;     /* "" if there is none */
-    uint64_t oldest_ns;    /* WALRUS_BUDGET_FREES: about when its oldest remaining entry was appended */
+    uint64_t oldest_ns;    /* if it frees or shrinks: about when its oldest remaining entry was appended */
     uint64_t age_limit_ms; /* or 0 */
 };
 

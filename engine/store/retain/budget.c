@@ -79,7 +79,7 @@ static void give_cuts(const struct budget_survey *survey)
 
 static uint64_t part_in(const struct surveyed_topic *surveyed, enum walrus_budget_state state)
 {
-    if (state == WALRUS_BUDGET_FREES)
+    if (budget_state_has_cuts(state))
         return surveyed->cut_bytes;
     return surveyed->reason == state ? surveyed->held_bytes : 0;
 }
@@ -122,11 +122,19 @@ static bool counts_waiting(const struct planning *planning, const struct budget_
     return planning->errand->room_bytes > 0 || is_far_behind || !directory_space_expects_packs(planning->log);
 }
 
+/* A limit beyond the size of the disk counts as that size when the disk is full, or it could never give way. */
+static uint64_t limit_in_force(const struct planning *planning, const struct budget_view *view)
+{
+    struct io *io = planning->log->io;
+    const uint64_t disk_bytes = planning->errand->room_bytes > 0 && io->ops->total_bytes ? io->ops->total_bytes(io) : 0;
+    return disk_bytes > 0 ? min_u64(view->limit_bytes, disk_bytes) : view->limit_bytes;
+}
+
 static bool needs_plan(const struct planning *planning, const struct budget_view *view)
 {
     const uint64_t bytes = counts_waiting(planning, view) ? view->used_bytes : view->settled_bytes;
     if (planning->errand->room_bytes > 0)
-        return bytes > view->limit_bytes / FULL_DISK_SHARE;
+        return bytes > limit_in_force(planning, view) / FULL_DISK_SHARE;
     return bytes > max_u64(view->limit_bytes, planning->is_retry ? 0 : view->ceiling_bytes);
 }
 
@@ -135,15 +143,17 @@ static void plan_one(struct planning *planning, struct budget_view *view)
     const struct survey_terms terms = {planning->errand->now_ns, counts_waiting(planning, view)};
     struct budget_survey survey;
     if (budget_survey_take(planning->log, view, terms, &survey)) {
-        const uint64_t target = target_of(survey.bytes, view->limit_bytes, planning->errand->room_bytes);
-        const uint64_t left = choose_blocks(&survey, view->limit_bytes, target);
+        const uint64_t limit = limit_in_force(planning, view);
+        const uint64_t left =
+            choose_blocks(&survey, limit, target_of(survey.bytes, limit, planning->errand->room_bytes));
+        const bool was_met = survey.bytes <= view->limit_bytes;
         const bool is_met = left <= view->limit_bytes;
         give_cuts(&survey);
         if (!is_met)
             describe(&survey, cause_of_excess(&survey), &view->outcome);
         else if (left < survey.bytes)
-            describe(&survey, WALRUS_BUDGET_FREES, &view->outcome);
-        else if (view->outcome.state != WALRUS_BUDGET_FREES)
+            describe(&survey, was_met ? WALRUS_BUDGET_SHRINKS : WALRUS_BUDGET_FREES, &view->outcome);
+        else if (!budget_state_has_cuts(view->outcome.state))
             view->outcome = (struct budget_outcome){};
         view->used_bytes = view->settled_bytes = left;
         view->ceiling_bytes = is_met ? 0 : left + left / MARGIN_SHARE;

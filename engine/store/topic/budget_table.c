@@ -50,9 +50,12 @@ void budget_table_set_total_of_log(struct walrus_log *log, uint64_t limit_bytes)
 
 static bool still_holds(const struct budget_notes *notes, const struct budget_view *view)
 {
-    if (notes->outcome.state != WALRUS_BUDGET_FREES)
+    if (!budget_state_has_cuts(notes->outcome.state))
         return view->used_bytes > view->limit_bytes;
-    return view->used_bytes >= notes->used_bytes - notes->used_bytes / RELIEF_SHARE;
+    const uint64_t relief_bytes = notes->used_bytes / RELIEF_SHARE;
+    const bool has_found_room =
+        notes->outcome.state == WALRUS_BUDGET_SHRINKS && view->settled_bytes > notes->used_bytes + relief_bytes;
+    return !has_found_room && view->used_bytes >= notes->used_bytes - relief_bytes;
 }
 
 static void view_locked(struct walrus_log *log, const struct table_node *node, struct budget_view *view)

@@ -16,6 +16,11 @@ struct budget_outcome {
     char topic[WALRUS_NAME_MAX + 1];
 };
 
+static inline bool budget_state_has_cuts(enum walrus_budget_state state)
+{
+    return state == WALRUS_BUDGET_FREES || state == WALRUS_BUDGET_SHRINKS;
+}
+
 /* A budget at one moment. */
 struct budget_view {
     uint64_t node_id;

@@ -281,7 +281,7 @@ static void a_topic_that_keeps_all_counts_but_stays(void **state)
 
 static void each_topic_keeps_its_newest_entries(void **state)
 {
-    struct temp_log *temp = open_hub(state, "total:1");
+    struct temp_log *temp = open_hub(state, "total:1K");
     add(temp, "hub/a", FEW);
     run_janitor(temp);
     assert_in_range(first_of(temp, "hub/a"), FEW - BLOCK_ENTRIES - 1, FEW - 1);
@@ -324,6 +324,7 @@ static void a_budget_gives_way_to_a_full_disk_down_to_half(void **state)
     add(temp, "hub/a", 4 * FLOOD);
     assert_in_range(bytes_of(temp, "hub/a"), 3 * MIB / 2, 2 * MIB);
     assert_false(walrus_log_lacks_room(temp->log));
+    assert_int_equal(budget_in(temp->log, "hub").state, WALRUS_BUDGET_SHRINKS);
 
     struct walrus_topic *other = line_topic(temp, "other");
     while (walrus_append(other, entry, sizeof entry, 0, nullptr, nullptr) == WALRUS_OK)
@@ -445,8 +446,8 @@ static void limits_are_read_in_any_order(void ** /*state*/)
     static const char *const valid[][2] = {{"total:40M", "total:41943040"},
                                            {" TOTAL 1.5 GiB ", "total:1610612736"},
                                            {"total:1K, age:30d", "age:30d,total:1024"},
-                                           {"total:2,bytes:1", "bytes:1,total:2"},
-                                           {"30d,bytes:1,total:2", "age:30d,bytes:1,total:2"}};
+                                           {"total:2048,bytes:1", "bytes:1,total:2048"},
+                                           {"30d,bytes:1,total:2K", "age:30d,bytes:1,total:2048"}};
     static const char *const invalid[] = {"total",      "total:",    "total:0",           "total:64P",
                                           "total:1,5G", "total:10%", "total:1G,total:2G", "all,total:1G",
                                           "total:1G,",  ",total:1G", "consumed,total:1G"};

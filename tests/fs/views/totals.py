@@ -91,6 +91,12 @@ class Options(TotalTest):
         self.assertEqual(os.listdir(self.mnt), ["t"])
         self.assertIn("retention=log\n", (self.mnt / ".config/t").read_text())
 
+    def test_a_size_without_its_unit_is_refused(self):
+        self.serve()
+        (self.mnt / "hub").mkdir()
+        self.assertIn("at least 1K", self.walrus("topic", "config", "./mnt/hub", "retention=total:100").stderr)
+        self.assertIsNone(self.metric("limit_bytes", "hub"))
+
     def test_the_log_follows_its_option(self):
         self.serve("retention=age:30d,total:1M", "compress=off")
         self.assertEqual(self.retention_of_log(), f"age:30d,total:{MIB}")
@@ -133,6 +139,21 @@ class SmallDisk(TotalTest):
             self.assertGreater(len(kept), 8 * MIB)
             self.assertTrue((self.work / "flood").read_bytes().endswith(kept))
         self.assertEqual(request(self.port, "/healthz")[0], 200)
+
+    def test_a_total_beyond_the_disk_gives_way_and_says_so(self):
+        self.serve("retention=total:100G", "compress=off")
+        self.append("web", noise(50 * MIB) + b"newest\n")
+        kept = (self.mnt / "web").read_bytes()
+        self.assertGreater(len(kept), 20 * MIB)
+        self.assertTrue(kept.endswith(b"\nnewest\n"))
+        errors = (self.mnt / ".walrus/errors").read_text()
+        self.assertIn("the log has lost entries within its total of 100 GiB, because the disk was full; 'web'", errors)
+        self.assertNotIn("has reached", errors)
+        self.assertEqual(self.metric("attention", ""), 1)
+
+        subprocess.run(["mount", "-o", "remount,size=100m", self.log], check=True)
+        self.append("web", noise(12 * MIB))
+        self.assertEqual(self.metric("attention", ""), 0)
 
     def test_a_backlog_that_fits_when_packed_stays_whole(self):
         self.serve("retention=total:40M")
