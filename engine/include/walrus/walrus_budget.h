@@ -12,6 +12,7 @@
 /* This header is not installed; see walrus_daemon.h. */
 #pragma GCC visibility push(hidden)
 
+/* The largest total, just below 64P. */
 #define WALRUS_TOTAL_BYTES_MAX ((UINT64_C(1) << 56) - 1)
 
 /* A retention with all its limits. */
@@ -25,6 +26,7 @@ struct walrus_retention_limits {
 enum walrus_code walrus_retention_parse_limits(const char *text, struct walrus_retention_limits *limits,
                                                struct walrus_error *error);
 
+/* Room for a retention with all its limits, and the final zero. */
 #define WALRUS_LIMITS_TEXT_MAX 96
 
 /* `text` has WALRUS_LIMITS_TEXT_MAX bytes. Returns it. */
@@ -65,6 +67,7 @@ enum walrus_code walrus_budget_list(struct walrus_log *log,
                                     int (*visit)(const struct walrus_budget *budget, void *context), void *context,
                                     struct walrus_error *error);
 
+/* Hears of a budget that frees entries or cannot be met. */
 typedef void walrus_budget_notice(const struct walrus_budget *budget);
 
 /*
@@ -74,6 +77,7 @@ typedef void walrus_budget_notice(const struct walrus_budget *budget);
  */
 void walrus_budget_set_notice(struct walrus_log *log, walrus_budget_notice *notice);
 
+/* The answer of walrus_replica_check_budgets(). */
 enum walrus_budget_need { WALRUS_HAS_NO_BUDGET, WALRUS_BUDGETS_ARE_MET, WALRUS_BUDGET_IS_DUE };
 
 /*

@@ -12,8 +12,8 @@ if not get_option('b_lto')
       'replica_view', 'replicated_command', 'restored_part_check', 'restored_part_prepare',
       'restored_part_raise_floor', 'restored_part_skip_ids', 'router_attach', 'router_detach', 'router_hand_over',
       'router_open', 'service_close', 'service_listen', 'service_log_info', 'service_log_info_with',
-      'service_lookup_with', 'service_namespace_create', 'service_offer', 'service_request', 'service_undo_info',
-      'shared_retention_end', 'shared_retention_offer', 'shared_retention_tend', 'status_describe']
+      'service_lookup_with', 'service_namespace_create', 'service_offer', 'service_request', 'service_space_info',
+      'service_undo_info', 'shared_retention_end', 'shared_retention_offer', 'shared_retention_tend', 'status_describe']
     node_wraps += '-Wl,--wrap=' + name
   endforeach
   test('cluster node', executable('test_node', 'test_node.c', 'mock_node.c', 'stand_ins.c', 'stand_in_peers.c',

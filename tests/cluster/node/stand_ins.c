@@ -238,6 +238,13 @@ STAND_IN(enum walrus_code, service_undo_info, struct service *service, struct wa
     return step_of("count deleted", service, error);
 }
 
+STAND_IN(enum walrus_code, service_space_info, struct service *service, struct service_space *space,
+         struct walrus_error *error)
+{
+    *space = (struct service_space){};
+    return step_of("ask for the total", service, error);
+}
+
 STAND_IN(void, points_use_log, struct points *points)
 {
     if (points != NULL)

@@ -14,6 +14,6 @@ foreach name : ['change_times', 'error_list', 'file_lock', 'file_table', 'known_
     dependencies: [fs_dep, cmocka]), suite: 'unit', timeout: 120)
 endforeach
 test('mount waiting unit', executable('test_waiting', 'test_waiting.c', include_directories: test_includes,
-  link_args: '-Wl,--wrap=workers_submit,--wrap=service_watch_create,--wrap=service_watch_destroy,' +
+  link_args: '-Wl,--wrap=workers_submit_or_follow,--wrap=service_watch_create,--wrap=service_watch_destroy,' +
     '--wrap=fuse_req_interrupt_func,--wrap=fuse_reply_iov',
   dependencies: [fs_dep, cmocka]), suite: 'unit', timeout: 120)

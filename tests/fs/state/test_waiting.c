@@ -29,13 +29,13 @@ static unsigned looking_count;
 static unsigned looking_count_max;
 
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): the linker chooses these names */
-__typeof__(workers_submit) __wrap_workers_submit;
+__typeof__(workers_submit_or_follow) __wrap_workers_submit_or_follow;
 __typeof__(service_watch_create) __wrap_service_watch_create;
 __typeof__(service_watch_destroy) __wrap_service_watch_destroy;
 __typeof__(fuse_req_interrupt_func) __wrap_fuse_req_interrupt_func;
 __typeof__(fuse_reply_iov) __wrap_fuse_reply_iov;
 
-void __wrap_workers_submit(struct workers *workers, struct work *work)
+void __wrap_workers_submit_or_follow(struct workers *workers, struct work *work)
 {
     (void)workers;
     assert_null(queued);
