@@ -80,6 +80,7 @@ struct route {
     bool is_behind;    /* the last visit has left entries for the next round */
     bool waits;        /* it has sent nothing, because the topic is left out or not ready */
     bool is_unsettled; /* the target may not be durable, and the group's cursor is behind */
+    unsigned upsets;   /* attempts in a row to settle that have found the target at another place */
     uint64_t settled_ms;
     uint64_t found_ms;
     uint64_t looked_ms;

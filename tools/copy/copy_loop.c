@@ -22,6 +22,7 @@
 #define SCAN_SHARE 10U /* at most one part in so many of the time goes to scans */
 #define SETTLE_MS 1000U
 #define RETRY_MS 2000U        /* for a route */
+#define UPSETS_MAX 8U         /* in a row, before a route fails */
 #define RECONNECT_MS 500U     /* for a log; also the pause in which others can open a log that has no daemon */
 #define ROUND_MS 5U           /* each round syncs the source, so a steady writer must not cause one for each entry */
 #define IDLE_MS 5000U         /* after which a route may lose its handles to another one */
@@ -131,11 +132,23 @@ static bool note_failure(struct copy_command *command, struct route *route, cons
     return true;
 }
 
+/*
+ * If the target is at another place than expected, a second copier or a power cut has moved it. The route is then due
+ * again, and `upsets` is not zero. False if a log was lost.
+ */
 static bool settle(struct copy_command *command, struct route *route)
 {
     struct walrus_error error;
+    const enum walrus_code code = route_settle(route, &error);
 
-    return route_settle(route, &error) == WALRUS_OK || note_failure(command, route, &error);
+    route->upsets = code == WALRUS_E_RANGE && route->upsets < UPSETS_MAX ? route->upsets + 1 : 0;
+    if (route->upsets == 0)
+        return code == WALRUS_OK || note_failure(command, route, &error);
+    route_close(route);
+    route->has_place = false;
+    route->is_due = true;
+    (void)eventfd_write(command->copier.wake_fd, 1);
+    return true;
 }
 
 /* A name that is in no listing stays while a rotation has left it free. */
@@ -194,7 +207,9 @@ static bool run_round(struct copy_command *command, bool may_keep, bool *has_mor
         if (!settle(command, route))
             return false;
         route_close(route);
-        if (ends)
+        if (route->upsets > 0)
+            *has_more = true;
+        else if (ends)
             copy_scan_remove(route);
     }
     *has_more |= copier->has_files && file_scan_has_more(copier);
