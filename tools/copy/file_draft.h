@@ -31,6 +31,7 @@ struct draft {
     bool is_listed_whole;            /* with the directories below, and with no rotation meanwhile */
     bool needs_whole_listing;        /* a file that the listing lacks could change this plan */
     bool has_doubt;                  /* a file is missing */
+    bool has_deferred;               /* a file gets no row yet, because it may be the heir of a deleted one */
     bool has_unread;                 /* a file that cannot be read may be the missing one */
     uint64_t old_ns;                 /* rotations that were modified up to this time are from before the first start */
     uint64_t serial;                 /* the highest */

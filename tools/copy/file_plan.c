@@ -92,8 +92,10 @@ static void admit(struct planner *planner, struct spot *spot, const struct file_
     const bool is_readable = is_answer(draft, &text) && text.kind <= FILE_IS_TEXT;
     /* logrotate's backup cannot wait for a deleted file: if it has more lines, they come before those of later files.
      */
-    if (is_readable && draft->draining_sum == text.mark.first_sum + 1 && !file_name_is_put_aside(path_of(spot)))
+    if (is_readable && draft->draining_sum == text.mark.first_sum + 1 && !file_name_is_put_aside(path_of(spot))) {
+        draft->has_deferred = true;
         return;
+    }
     if (is_readable && waits_as_copy(planner, draft, spot, near, &text))
         return;
     if (is_young(planner, spot) && !is_deleted(spot)) {
@@ -148,6 +150,18 @@ static bool is_new(const struct ledger_row *row)
     return row->serial == 0 && row->file != 0;
 }
 
+/* A deferred file may turn out to be a rotation with lines of its own, and no later file may overtake it. */
+static void defer_new_rows(struct planner *planner, struct draft *draft)
+{
+    for (struct ledger_row *row = draft->plan->rows; row < draft->plan->rows + draft->plan->row_count; row++) {
+        const bool is_never_sent = row->state >= ROW_COPY || (row->is_finished && row->size > 0);
+
+        if (is_new(row) && !is_never_sent)
+            draft_drop(planner, row);
+    }
+    draft->plan->is_unsure = true;
+}
+
 /* Gives the new rows their serials: the rotated files first, then renamecopy's NAME.tmp, and the live file last. */
 static void order_rows(struct planner *planner, struct draft *draft)
 {
@@ -155,6 +169,8 @@ static void order_rows(struct planner *planner, struct draft *draft)
     const struct listed_file *known = nullptr;
     size_t count = 0;
 
+    if (draft->has_deferred)
+        defer_new_rows(planner, draft);
     for (size_t i = 0; i < draft->plan->row_count; i++) {
         const struct spot *spot = rows[i].file != 0 ? spot_of(planner, &rows[i]) : nullptr;
 

@@ -425,6 +425,20 @@ put cut.log 5
 eventually grep -qs 5 view/late/cut.log
 has cut.log "1 2 3 4 5"
 
+# ---- a rotation that begins like a deleted file waits until that is read, and the files after it wait too
+put lag.log banner 1
+eventually grep -qs 1 view/late/lag.log
+freeze $copier
+put lag.log 2
+mv late/lag.log{,.2}
+gzip late/lag.log.2
+put lag.log.1 banner 3
+put lag.log 4
+kill -CONT $copier
+eventually grep -qs 3 view/late/lag.log
+eventually grep -qs 4 view/late/lag.log
+has lag.log "banner 1 2 banner 3 4"
+
 # ---- a follower notices an edit too when the file has doubled
 seq 20000 >late/big.log
 eventually grep -qsx 20000 view/late/big.log
