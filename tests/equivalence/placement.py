@@ -33,11 +33,16 @@ def unit_of(pair, name):
     return name if is_partitioned else top
 
 
+def listed_places(status):
+    """A copy's records are on shards too, but no directory lists them."""
+    return {topic: shard for topic, shard in sharded.places(status).items() if not re.fullmatch(r"copy:.*\.record", topic)}
+
+
 def shards_of_units(pair):
     topics = set(views.topics(pair.reference))
-    status = sharded.await_status(pair.tested.nodes[0], lambda status: set(sharded.places(status)) == topics,
+    status = sharded.await_status(pair.tested.nodes[0], lambda status: set(listed_places(status)) == topics,
                                   "the status lists the topics that the reference has")
-    return {unit_of(pair, topic): shard for topic, shard in sharded.places(status).items()}
+    return {unit_of(pair, topic): shard for topic, shard in listed_places(status).items()}
 
 
 def is_impossible(pair, step, result):
