@@ -3,7 +3,7 @@
 #include "service/base/array.h"
 
 constexpr uint64_t LARGE_BYTES = 1 << 20; /* of an archive that is not read while it is being written */
-constexpr unsigned ORIGINALS_MAX = 8;     /* that are compared with one new file */
+constexpr unsigned ORIGINALS_MAX = 8;     /* in other logs, that are compared with one new file */
 
 void draft_report(struct planner *planner, const struct draft *draft, enum report_kind kind, const struct spot *spot,
                   struct file_text text)
@@ -141,15 +141,17 @@ bool draft_replace_original(struct planner *planner, struct draft *draft, struct
 const struct spot *draft_find_original(struct planner *planner, struct draft *draft, const struct draft *other,
                                        const struct spot *copy, const struct file_text *text, unsigned *tries)
 {
-    for (size_t i = other->plan->row_count; i-- > 0 && *tries < ORIGINALS_MAX;) {
+    const bool is_own_log = other == draft;
+
+    for (size_t i = other->plan->row_count; i-- > 0 && (is_own_log || *tries < ORIGINALS_MAX);) {
         const struct ledger_row *row = &other->plan->rows[i];
         const bool begins_alike = row->mark.first_sum == text->mark.first_sum || text->kind == FILE_HAS_NO_LINE ||
-                                  (row->mark.first_bytes == 0 && row->size > 0 && other == draft);
+                                  (row->mark.first_bytes == 0 && row->size > 0 && is_own_log);
 
         if (!begins_alike || row->file == 0 || row == other->seeker || row->file == copy->file->number ||
             !may_be_original(planner, copy, text, spot_of(planner, row)))
             continue;
-        ++*tries;
+        *tries += !is_own_log;
         const bool is_at_work = text->is_packed && copy->file->status.size > LARGE_BYTES && is_young(planner, copy);
         if (is_at_work || draft_is_start_of(planner, draft, copy, spot_of(planner, row)))
             return spot_of(planner, row);

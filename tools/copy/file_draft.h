@@ -162,7 +162,10 @@ struct ledger_row *draft_add_row(struct planner *planner, struct draft *draft, s
 bool draft_is_start_of(struct planner *planner, struct draft *draft, const struct spot *copy,
                        const struct spot *original);
 
-/* The file of the log `other` of which `copy` is a copy, or null. `text` is its start. `tries` counts comparisons. */
+/*
+ * The file of the log `other` of which `copy` is a copy, or null. `text` is its start. `tries` counts the comparisons
+ * with the files of other logs than `draft`, which are limited.
+ */
 const struct spot *draft_find_original(struct planner *planner, struct draft *draft, const struct draft *other,
                                        const struct spot *copy, const struct file_text *text, unsigned *tries);
 

@@ -439,6 +439,19 @@ eventually grep -qs 3 view/late/lag.log
 eventually grep -qs 4 view/late/lag.log
 has lag.log "banner 1 2 banner 3 4"
 
+# ---- a deleted file is known as the copy of its archive, however many rotations have the same first line
+put many.log banner 1
+eventually grep -qs 1 view/late/many.log
+freeze $copier
+for day in {1..12}; do
+    mv late/many.log late/many.log-$((20270100 + day))
+    gzip late/many.log-$((20270100 + day))
+    put many.log banner $((day + 1))
+done
+kill -CONT $copier
+eventually grep -qs 13 view/late/many.log
+has many.log "$(printf 'banner %s\n' {1..13} | xargs)"
+
 # ---- a follower notices an edit too when the file has doubled
 seq 20000 >late/big.log
 eventually grep -qsx 20000 view/late/big.log
