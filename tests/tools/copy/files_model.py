@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""walrus copy --files --follow against a model: random writes, rotations of each kind, and kills of both ends.
+"""walrus copy --files --follow against a model: random writes, rotations of each kind, stalls, and kills of both ends.
 
 The model is the list of the lines that were written. WALRUS_TEST_STEPS sets the length of the run.
 """
@@ -8,6 +8,7 @@ import datetime
 import os
 import random
 import shutil
+import signal
 import socket
 import subprocess
 import tempfile
@@ -127,6 +128,14 @@ def run(chance, processes):
         with open(name + ".said", "ab") as said:
             processes[name] = subprocess.Popen([WALRUS, *commands[name]], stderr=said)
 
+    def stall(log):
+        """The copier misses several rotations, and still has the files open that it knew before them."""
+        copier = processes["copy"]
+        copier.send_signal(signal.SIGSTOP)
+        for _ in range(chance.choice((2, 3, 12))):
+            log.rotate()
+        copier.send_signal(signal.SIGCONT)
+
     def on_hub(*words):
         return subprocess.run([WALRUS, "-D", url, "--credential", "read", *words], capture_output=True,
                               check=False).stdout
@@ -154,6 +163,8 @@ def run(chance, processes):
         step = chance.random()
         if step < 0.6:
             chance.choice(logs).append()
+        elif step < 0.64 and "copy" in processes:
+            stall(chance.choice(logs))
         elif step < 0.83:
             chance.choice(logs).rotate()
         elif step < 0.93:
