@@ -35,7 +35,8 @@ def unit_of(pair, name):
 
 def listed_places(status):
     """A copy's records are on shards too, but no directory lists them."""
-    return {topic: shard for topic, shard in sharded.places(status).items() if not re.fullmatch(r"copy:.*\.record", topic)}
+    places = sharded.places(status)
+    return {topic: shard for topic, shard in places.items() if not re.fullmatch(r"copy:.*\.record", topic)}
 
 
 def shards_of_units(pair):

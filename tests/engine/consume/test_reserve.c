@@ -187,7 +187,8 @@ static void several_entries_at_hand_keep_each_guarantee(void **state)
         struct walrus_cursor *cursor = open_cursor(jobs.topic, is_strict ? &strict : &lazy);
         unsigned batches_at_hand = 0;
         for (uint64_t at = 0, round = 0; at < ENTRIES; round++) {
-            const struct walrus_read_limits few = {.max_bytes = 8000, .max_entries = sizes[round % (sizeof sizes / sizeof *sizes)]};
+            const struct walrus_read_limits few = {.max_bytes = 8000,
+                                                   .max_entries = sizes[round % (sizeof sizes / sizeof *sizes)]};
             if (walrus_cursor_read(cursor, &few, WALRUS_RESERVE | WALRUS_AT_HAND, &entries, nullptr) == WALRUS_OK)
                 batches_at_hand += entries.count > 1;
             else
