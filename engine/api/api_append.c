@@ -491,7 +491,7 @@ static bool takes_time(uint64_t own_ns, uint64_t before_ns)
     return own_ns <= before_ns && (before_ns - own_ns <= ERA_STEP_NS || own_ns < ERA_PLAUSIBLE_NS);
 }
 
-static enum walrus_code begin_logged_times(struct walrus_topic *topic, struct walrus_error *error)
+enum walrus_code walrus_copy_begin_logged(struct walrus_topic *topic, struct walrus_error *error)
 {
     struct room_wanted wanted = {0};
     enum walrus_code code = log_check_writable(topic->log, error);
@@ -516,7 +516,7 @@ enum walrus_code walrus_copy_append(struct walrus_topic *topic, struct walrus_co
     copies->stored = (struct walrus_run){at.sequence, at.sequence};
     if (code != WALRUS_OK)
         return code;
-    if (copies->has_logged_times && (code = begin_logged_times(topic, &own)) != WALRUS_OK)
+    if (copies->has_logged_times && (code = walrus_copy_begin_logged(topic, &own)) != WALRUS_OK)
         return topic_note_fault(topic, code, &own, error);
     /* With sync=each, all appends of the call share one sync. */
     struct walrus_pending *waiting = nullptr;

@@ -112,6 +112,13 @@ enum walrus_code service_copy_move(struct service_topic *topic, uint64_t version
     return submit(topic, version, copied, COPY_MOVES, (struct walrus_slice){text, strlen(text)}, error);
 }
 
+enum walrus_code service_copy_move_logged(struct service_topic *topic, uint64_t version, uint64_t copied,
+                                          const char *text, struct walrus_error *error)
+{
+    return submit(topic, version, copied, COPY_MOVES | COPY_HAS_LOGGED_TIMES, (struct walrus_slice){text, strlen(text)},
+                  error);
+}
+
 /* Appends the columns to the slice. False without memory. */
 static bool pack(struct copy_load *load)
 {
@@ -311,14 +318,17 @@ static enum walrus_code move(const struct mutation *copy, struct walrus_topic *t
     if (copy->count != 1 || copy->slices->length == 0 || copy->slices->length >= sizeof text)
         return refuse(copy);
     memcpy(text, copy->slices->data, copy->slices->length);
-    return walrus_copy_move(topic, copy->id, copy->sequence, text, copy->result.error);
+    const bool is_logged = (copy->flags & COPY_HAS_LOGGED_TIMES) != 0;
+    const enum walrus_code code = is_logged ? walrus_copy_begin_logged(topic, copy->result.error) : WALRUS_OK;
+    return code == WALRUS_OK ? walrus_copy_move(topic, copy->id, copy->sequence, text, copy->result.error) : code;
 }
 
 enum walrus_code copy_apply(struct service *service, const struct mutation *copy, struct walrus_topic *topic)
 {
     const struct dead_letters *notes = copy->result.dead_letters;
     struct walrus_run stored = {0};
-    enum walrus_code code = copy->flags == COPY_MOVES ? move(copy, topic) : append(copy, topic, &stored);
+    const bool moves = (copy->flags & ~(unsigned)COPY_HAS_LOGGED_TIMES) == COPY_MOVES;
+    enum walrus_code code = moves ? move(copy, topic) : append(copy, topic, &stored);
     if (stored.end == stored.first)
         return code;
     if (notes != NULL)

@@ -11,6 +11,7 @@
  *
  * With COPY_HAS_LOGGED_TIMES, a length of 0 stands for metadata that has only a producer's time. A step
  * (walrus_logged.h) then follows the entry's time in the first column. It counts from the last such entry's, or from 0.
+ * A move with that flag announces such entries.
  */
 #ifndef WALRUS_SERVICE_COPY_H
 #define WALRUS_SERVICE_COPY_H
@@ -50,6 +51,10 @@ enum walrus_code service_copy_find(struct service_topic *topic, struct walrus_co
                                    struct walrus_error *error);
 enum walrus_code service_copy_move(struct service_topic *topic, uint64_t version, uint64_t copied, const char *text,
                                    struct walrus_error *error);
+
+/* The same before a load that has logged times. It spares the first such load a sync. */
+enum walrus_code service_copy_move_logged(struct service_topic *topic, uint64_t version, uint64_t copied,
+                                          const char *text, struct walrus_error *error);
 
 /* The load must be sealed. */
 enum walrus_code service_copy_append(struct service_topic *topic, uint64_t version, uint64_t copied,

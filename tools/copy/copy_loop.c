@@ -15,6 +15,7 @@
 #include "tools/copy/copy_record.h"
 #include "tools/copy/copy_route.h"
 #include "tools/copy/copy_scan.h"
+#include "tools/copy/file_route.h"
 #include "tools/copy/file_scan.h"
 
 #define SCAN_MS 250U
@@ -30,6 +31,7 @@
 
 constexpr uint64_t FILE_SCAN_MS = 2000; /* for file systems without events, such as NFS */
 constexpr uint64_t NEWS_MS = 10'000;    /* between two signs of life, to either log */
+constexpr size_t PARTY_MAX = 256;       /* plain logs that have their topics open at once in a single run */
 
 /* ---- the logs ---- */
 
@@ -166,12 +168,73 @@ static bool is_open(const struct route *route)
     return route->from != nullptr || route->to != nullptr;
 }
 
+/* Plain logs take each step together, so that one sync of the target serves many new topics, or the lines of many. */
+struct party {
+    struct member {
+        struct route *route;
+        bool closes;
+        bool ends;
+    } members[PARTY_MAX];
+    size_t count;
+};
+
+/* False if a log was lost. */
+static bool visit_member(struct copy_command *command, struct member *member, bool may_keep, bool *has_more)
+{
+    struct copier *copier = &command->copier;
+    struct route *route = member->route;
+    struct walrus_error error;
+
+    route->is_due = false;
+    if (!route->is_rotation && route_visit(route, &error) != WALRUS_OK)
+        return note_failure(command, route, &error);
+    route->told = 0;
+    route->state = COPIER_RUNS;
+    *has_more |= route->is_behind;
+    member->ends = has_ended(copier, route);
+    member->closes = !may_keep || member->ends || route->is_rotation || copier->open_count >= OPEN_ROUTES_MAX;
+    if (member->closes) {
+        copier->lacks_handles |= may_keep && is_open(route) && !member->ends;
+        return true;
+    }
+    copier->open_count += is_open(route);
+    if (copier->is_pulled)
+        route_watch(route);
+    return true;
+}
+
+/* False if a log was lost. */
+static bool visit_party(struct copy_command *command, struct party *party, bool may_keep, bool *has_more)
+{
+    struct member *const end = party->members + party->count;
+
+    for (const struct member *member = party->members; party->count > 1 && member < end; member++) {
+        /* The visit meets the same failure, and tells it. */
+        if (cli_stop_signal() != 0 || file_route_create(member->route, &(struct walrus_error){}) != WALRUS_OK)
+            break;
+    }
+    for (struct member *member = party->members; member < end && cli_stop_signal() == 0; member++) {
+        if (!visit_member(command, member, may_keep, has_more))
+            return false;
+    }
+    for (const struct member *member = party->members; member < end; member++) {
+        if (!member->closes)
+            continue;
+        if (!settle(command, member->route))
+            return false;
+        route_close(member->route);
+        if (member->route->upsets > 0)
+            *has_more = true;
+        else if (member->ends)
+            copy_scan_remove(member->route);
+    }
+    return true;
+}
+
 /* Visits the routes that are due. False if a log was lost. */
 static bool run_round(struct copy_command *command, bool may_keep, bool *has_more)
 {
     struct copier *copier = &command->copier;
-    struct route *route = NULL;
-    struct route *next = NULL;
     struct walrus_error error;
 
     if (copier->has_files && file_scan_plan(copier, &error) != WALRUS_OK) {
@@ -180,37 +243,19 @@ static bool run_round(struct copy_command *command, bool may_keep, bool *has_mor
         return false;
     }
     copier->open_count = 0;
-    for (route = copier->routes; route != nullptr; route = route->hh.next)
+    for (const struct route *route = copier->routes; route != nullptr; route = route->hh.next)
         copier->open_count += is_open(route);
-    HASH_ITER(hh, copier->routes, route, next)
-    {
-        if (!route->is_due || route->resumes_ms > monotonic_ms() || cli_stop_signal() != 0)
-            continue;
-        route->is_due = false;
-        copier->open_count -= is_open(route);
-        if (!route->is_rotation && route_visit(route, &error) != WALRUS_OK) {
-            if (!note_failure(command, route, &error))
-                return false;
-            continue;
+    for (struct route *next = copier->routes; next != nullptr && cli_stop_signal() == 0;) {
+        struct party party = {};
+
+        for (; next != nullptr && party.count < (copier->has_files ? PARTY_MAX : 1); next = next->hh.next) {
+            if (!next->is_due || next->resumes_ms > monotonic_ms())
+                continue;
+            party.members[party.count++].route = next;
+            copier->open_count -= is_open(next);
         }
-        route->told = 0;
-        route->state = COPIER_RUNS;
-        *has_more |= route->is_behind;
-        const bool ends = has_ended(copier, route);
-        if (may_keep && !ends && !route->is_rotation && copier->open_count < OPEN_ROUTES_MAX) {
-            copier->open_count += is_open(route);
-            if (copier->is_pulled)
-                route_watch(route);
-            continue;
-        }
-        copier->lacks_handles |= may_keep && is_open(route) && !ends;
-        if (!settle(command, route))
+        if (!visit_party(command, &party, may_keep, has_more))
             return false;
-        route_close(route);
-        if (route->upsets > 0)
-            *has_more = true;
-        else if (ends)
-            copy_scan_remove(route);
     }
     *has_more |= copier->has_files && file_scan_has_more(copier);
     return true;

@@ -154,7 +154,7 @@ static enum walrus_code turn_to(struct route *route, size_t index, uint64_t sequ
         return WALRUS_OK;
     copy_place_turn_to(place, copier->holders.items, copier->holders.count, index, sequence);
     copy_place_write(place, text);
-    const enum walrus_code code = copy_target_move(route, text, error);
+    const enum walrus_code code = copy_target_move(route, text, false, error);
     if (code != WALRUS_OK)
         return code;
     *(is_damage ? &copier->damaged_entries : &copier->missed_entries) += missed;

@@ -200,9 +200,11 @@ enum walrus_code copy_target_open(struct route *route, bool creates, struct walr
     return code == WALRUS_OK ? read_place(route, name, error) : code;
 }
 
-enum walrus_code copy_target_move(struct route *route, const char *text, struct walrus_error *error)
+enum walrus_code copy_target_move(struct route *route, const char *text, bool has_logged_load,
+                                  struct walrus_error *error)
 {
-    const enum walrus_code code = service_copy_move(route->to, route->version, route->copied, text, error);
+    const enum walrus_code code = (has_logged_load ? service_copy_move_logged : service_copy_move)(
+        route->to, route->version, route->copied, text, error);
 
     if (code != WALRUS_OK)
         return code;

@@ -25,8 +25,9 @@ enum walrus_code copy_target_create(const struct copier *copier, const char *nam
  */
 enum walrus_code copy_target_open(struct route *route, bool creates, struct walrus_error *error);
 
-/* Stores a place, which the next entries follow. */
-[[nodiscard]] enum walrus_code copy_target_move(struct route *route, const char *text, struct walrus_error *error);
+/* Stores a place, which the next entries follow. `has_logged_load` if those are ready and have logged times. */
+[[nodiscard]] enum walrus_code copy_target_move(struct route *route, const char *text, bool has_logged_load,
+                                                struct walrus_error *error);
 [[nodiscard]] enum walrus_code copy_target_send(struct route *route, const struct copy_load *load,
                                                 struct walrus_error *error);
 

@@ -63,6 +63,11 @@ static inline bool file_log_is_stored(const struct file_log *log)
     return log->place_sum != 0;
 }
 
+static inline bool file_log_sends_times(const struct file_log *log)
+{
+    return log->route->takes_logged_times && !log->route->copier->keeps_arrival;
+}
+
 /* Whether it has neither rows nor files, and so is to leave the index. */
 static inline bool file_log_is_retired(const struct file_log *log)
 {

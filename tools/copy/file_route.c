@@ -216,7 +216,7 @@ static enum walrus_code send_file(struct visit *visit, bool is_left, bool *stops
 
     const bool has_grown = reader->size != status->size;
     reader->size = status->size;
-    if (route->takes_logged_times && !route->copier->keeps_arrival)
+    if (file_log_sends_times(log))
         begin_times(visit, now_ns);
     visit->takes_rest = reader->unpacker != nullptr || (is_over && has_rested) ||
                         file_has_rested(status->modified_ns, now_ns, FILE_DAY_NS);
@@ -374,6 +374,23 @@ static enum walrus_code read_place(struct route *route, struct walrus_error *err
     service_topic_close(route->to);
     route->to = nullptr;
     return file_store_take(route, &(struct walrus_copy_place){}, error);
+}
+
+enum walrus_code file_route_create(struct route *route, struct walrus_error *error)
+{
+    const struct file_log *log = route->file;
+    const struct file_lister *lister = file_scan_lister(route->copier);
+
+    if (lister == nullptr || log->is_held || log->ledger.standing != LOG_OURS || file_log_is_stored(log) ||
+        route->has_place)
+        return WALRUS_OK;
+    (void)find_attributes(route, lister);
+    const enum walrus_code code = copy_target_open(route, true, error);
+    if (code != WALRUS_OK) {
+        service_topic_close(route->to);
+        route->to = nullptr;
+    }
+    return code;
 }
 
 enum walrus_code file_route_visit(struct route *route, struct walrus_error *error)

@@ -360,6 +360,7 @@ enum walrus_code file_store_put(struct route *route, const struct file_mark *ahe
 {
     struct file_log *log = route->file;
     struct buffer text = {};
+    const bool has_logged_load = ahead->offset != 0 && file_log_sends_times(log);
     enum walrus_code code = WALRUS_OK;
 
     INVARIANT(log->ledger.standing == LOG_OURS && log->ledger.old_shape == 0);
@@ -369,8 +370,8 @@ enum walrus_code file_store_put(struct route *route, const struct file_mark *ahe
         INVARIANT(fits);
     }
     if (code == WALRUS_OK)
-        code =
-            text.failed ? service_fail_memory(error, "store the ledger") : copy_target_move(route, text.chars, error);
+        code = text.failed ? service_fail_memory(error, "store the ledger")
+                           : copy_target_move(route, text.chars, has_logged_load, error);
     if (code == WALRUS_OK) {
         log->place_sum = crc64_sum(1, text.chars, strlen(text.chars));
         log->copied = 0;

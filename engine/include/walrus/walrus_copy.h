@@ -36,6 +36,9 @@ void walrus_copy_find(struct walrus_topic *topic, struct walrus_copy_place *plac
 enum walrus_code walrus_copy_move(struct walrus_topic *topic, uint64_t version, uint64_t copied, const char *text,
                                   struct walrus_error *error);
 
+/* Does now what the first append with logged times would do, so that the sync of the next move covers it. */
+enum walrus_code walrus_copy_begin_logged(struct walrus_topic *topic, struct walrus_error *error);
+
 struct walrus_copies {
     uint64_t version; /* of the place */
     uint64_t copied;  /* entries between the place and the first of these */

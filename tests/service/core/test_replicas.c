@@ -206,6 +206,7 @@ static void choose_copy(struct mutation *mutation)
     mutation->topic = sender.topics;
     mutation->flags = below(3) == 0 ? COPY_MOVES : 0;
     mutation->id = below(2) + (mutation->flags == 0);
+    mutation->flags |= mutation->flags == COPY_MOVES && below(2) == 0 ? COPY_HAS_LOGGED_TIMES : 0;
     mutation->sequence = below(2) * below(4);
     mutation->slices = &slice;
     mutation->count = 1;

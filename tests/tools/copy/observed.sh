@@ -39,5 +39,12 @@ if strace -o /dev/null true 2>/dev/null || leave_out "strace may not trace"; the
     grep -q "fsync([0-9]*<$PWD/empty.log>" calls || fail "the empty file was not synced: $(<calls)"
     strace -f -y -e trace=fsync -o calls "$WALRUS" copy --files --to hub --into traced empty.log
     ! grep -q "<$PWD/empty.log>" calls || fail "a run with nothing new has synced the file"
+    # A small file takes three syncs. Those of the new topics and of their lines are shared.
+    mkdir many
+    seq 250 | split -l 1 - many/
+    strace -f -e trace=fsync,fdatasync -o calls "$WALRUS" copy --files --to fresh many
+    syncs=$(grep -c 'sync(' calls)
+    ((syncs < 250 * 4)) || fail "$syncs syncs for 250 files"
+    expect "the last file" 250 "$("$WALRUS" -D fresh cat jp)"
 fi
 finish
