@@ -6,6 +6,7 @@
 
 #include "service/base/buffer.h"
 #include "service/base/shell_word.h"
+#include "service/net/log_url.h"
 #include "tools/cli/remote_log.h"
 
 #define OPENING "`walrus "
@@ -24,6 +25,14 @@ static bool lacks_log(const char *words, size_t length)
             return true;
     }
     return false;
+}
+
+/* `walrus check` reads the log's files, so it refuses the address of a server. */
+static bool must_run_on_server(const char *words, const char *dir)
+{
+    const char *log = dir != nullptr ? dir : getenv("WALRUS_DATA_DIR");
+
+    return log != nullptr && client_is_url(log) && strncmp(words, "check", strlen("check")) == 0;
 }
 
 static void add_option(struct buffer *line, const char *option, const char *value)
@@ -47,6 +56,11 @@ void advice_print(const char *dir, const char *key, const char *prefix, const ch
         rest = words + length;
         if (!lacks_log(words, length))
             continue;
+        if (*rest == '`' && must_run_on_server(words, dir)) {
+            buffer_printf(&line, " -D DATA_DIRECTORY` on the server");
+            rest++;
+            continue;
+        }
         add_option(&line, "-D", dir);
         add_option(&line, "-k", key);
         if (remote_log_credential() != getenv("WALRUS_CREDENTIAL"))

@@ -4,7 +4,8 @@
 
 /*
  * Prints `prefix` and `text` as a line on stderr. Each `walrus ...` in the text that needs a log gets -D `dir` and
- * -k `key`, unless they are NULL. Without them it would use the default log.
+ * -k `key`, unless they are NULL. Without them it would use the default log. If the log is remote, the line says
+ * that `walrus check` must run on the server.
  */
 void advice_print(const char *dir, const char *key, const char *prefix, const char *text);
 

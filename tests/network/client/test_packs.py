@@ -50,7 +50,8 @@ class Packed(Served):
         remote, local = (subprocess.run([str(word) for word in command], capture_output=True, timeout=PATIENCE_SECONDS)
                          for command in (self.words(*words), [WALRUS, "-D", self.server.data, *words]))
         self.assertEqual(remote.returncode, local.returncode, words)
-        self.assertEqual(*(re.sub(rb"-D [^`]*", b"", each.stderr) for each in (remote, local)))  # a hint names the log
+        names_log = rb"-D [^`]*`( on the server)?"
+        self.assertEqual(*(re.sub(names_log, b"", each.stderr) for each in (remote, local)))
         self.assertTrue(remote.stdout == local.stdout, words)
         return remote
 
@@ -155,7 +156,9 @@ class Changes(Packed):
             file.write(b"broken" * 4)
         self.server.start()
         for words in (), EACH_FIELD:
-            self.assertNotEqual(self.assert_prints_as_on_server("cat", *words, "t").returncode, 0)
+            failed = self.assert_prints_as_on_server("cat", *words, "t")
+            self.assertNotEqual(failed.returncode, 0)
+            self.assertIn(b"`walrus check -D DATA_DIRECTORY` on the server lists", failed.stderr)
             self.assertIn(b"skipped", self.assert_prints_as_on_server("cat", "--skip-damage", *words, "t").stderr)
 
     def test_a_renamed_or_deleted_topic_is_not_mixed_with_its_successor(self):
