@@ -74,7 +74,7 @@ static enum walrus_code check_metadata(const struct walrus_log *log, struct walr
         code = error_set(error, WALRUS_E_INVALID, 0, "the metadata of an entry is invalid: its bytes are malformed");
     if (code == WALRUS_OK && metadata_may_have_not_before(metadata) && log_schedules_jobs(log))
         code = walrus_metadata_not_before(metadata, stamp_time_ns(), &due_ns, error);
-    if (code == WALRUS_OK && log_has_level(log, 8))
+    if (code == WALRUS_OK && metadata_may_have_header(metadata, sizeof WALRUS_EXPIRES - 1) && log_has_level(log, 8))
         code = walrus_metadata_check_expiry(metadata, stamp_time_ns(), error);
     *bytes += metadata.length;
     return code == WALRUS_OK ? check_entry("", payload_bytes + metadata.length, error) : code;
@@ -140,6 +140,12 @@ enum walrus_code walrus_append(struct walrus_topic *topic, const void *data, siz
     return topic_note_fault(topic, code, &own, error);
 }
 
+static bool are_equal(struct walrus_slice one, struct walrus_slice other)
+{
+    return one.length == other.length &&
+           (one.data == other.data || (one.data && other.data && memcmp(one.data, other.data, one.length) == 0));
+}
+
 /* Sets *total to the bytes of the payloads and the metadata. */
 static enum walrus_code check_entries(const struct walrus_log *log, const struct walrus_slice *entries,
                                       const struct walrus_slice *metadata, size_t entry_count, uint64_t *total,
@@ -155,8 +161,7 @@ static enum walrus_code check_entries(const struct walrus_log *log, const struct
     }
     for (size_t i = 0; metadata && code == WALRUS_OK && i < entry_count; i++) {
         /* Fields that suit an entry with a payload suit any entry, so only the size is left to check. */
-        if (i > 0 && entries[i - 1].length > 0 && metadata[i].data == metadata[i - 1].data &&
-            metadata[i].length == metadata[i - 1].length) {
+        if (i > 0 && entries[i - 1].length > 0 && are_equal(metadata[i], metadata[i - 1])) {
             bytes += metadata[i].length;
             code = check_entry("", entries[i].length + metadata[i].length, error);
         } else {

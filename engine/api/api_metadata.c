@@ -89,6 +89,9 @@ enum walrus_code walrus_metadata_not_before(struct walrus_slice metadata, uint64
 {
     if (!due_ns || is_missing(metadata))
         return error_set(error, WALRUS_E_INVALID, 0, "'due_ns' and the metadata's data must not be NULL");
+    *due_ns = 0;
+    if (!metadata_may_have_not_before(metadata))
+        return WALRUS_OK;
     return read_time(metadata, WALRUS_NOT_BEFORE, appended_ns, due_ns, error);
 }
 

@@ -3,6 +3,7 @@
 #include "queueing.h"
 
 #include <walrus/walrus_broker.h>
+#include <walrus/walrus_calls.h>
 #include <walrus/walrus_jobs.h>
 #include <walrus/walrus_metadata.h>
 #include <walrus/walrus_replica.h>
@@ -138,6 +139,29 @@ static void test_shared_metadata_must_suit_each_entry(void **state)
     entries[1] = TEXT("b");
     OK(walrus_append_with_metadata(topic, entries, metadata, 2, 0, NULL, NULL, &failure));
     assert_int_equal(info_of(topic).next_sequence, 2);
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+}
+
+/* A daemon gets a copy for each entry, and checks only those that differ from the one before. */
+static void test_metadata_of_the_same_length_is_checked_if_it_differs(void **state)
+{
+    static struct built built[4];
+    struct temp_log *temp = *state;
+    temp_log_open(temp);
+    struct walrus_topic *topic = line_topic(temp, "t");
+    const struct walrus_slice entries[2] = {TEXT("a"), TEXT("b")};
+    const char *const names[] = {WALRUS_NOT_BEFORE, WALRUS_EXPIRES};
+    for (size_t i = 0; i < 2; i++) {
+        struct walrus_slice metadata[2] = {add(&built[2 * i], header(names[i], "@15")),
+                                           add(&built[2 * i + 1], header(names[i], "@1x"))};
+        FAILS(WALRUS_E_INVALID, walrus_append_with_metadata(topic, entries, metadata, 2, 0, NULL, NULL, &failure));
+        memcpy(built[2 * i + 1].bytes, metadata[0].data, metadata[0].length);
+        OK(walrus_append_with_metadata(topic, entries, metadata, 2, 0, NULL, NULL, &failure));
+        metadata[1].data = NULL;
+        FAILS(WALRUS_E_INVALID, walrus_append_with_metadata(topic, entries, metadata, 2, 0, NULL, NULL, &failure));
+    }
+    assert_int_equal(info_of(topic).next_sequence, 4);
     walrus_topic_close(topic);
     temp_log_close(temp);
 }
@@ -412,6 +436,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_bytes_of_the_fields),
         LOG_TEST(test_shared_metadata_must_suit_each_entry),
+        LOG_TEST(test_metadata_of_the_same_length_is_checked_if_it_differs),
         LOG_TEST(test_only_stored_metadata_sets_the_feature),
         LOG_TEST(test_every_read_leaves_it_out_of_the_stream),
         LOG_TEST(test_a_read_has_bounded_metadata),
