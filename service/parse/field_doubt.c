@@ -11,12 +11,16 @@ static bool is_utf16(const char *text, size_t length)
            (text[2] == '\0' || text[3] == '\0');
 }
 
-static const char *doubt_of(struct walrus_slice slice)
+/* ASCII that is no space, quote or control character. */
+static bool is_ordinary(char byte)
+{
+    return byte > '\'' && byte <= '~';
+}
+
+static const char *doubt_of_ends(struct walrus_slice slice)
 {
     const char *text = slice.data;
     size_t length = slice.length;
-    if (length == 0)
-        return NULL;
     if (is_utf16(text, length))
         return "the encoding UTF-16";
     const char *inner = word_trim(text, &length);
@@ -30,11 +34,20 @@ static const char *doubt_of(struct walrus_slice slice)
     return is_quoted ? "quotes around it" : "spaces around it";
 }
 
+/* Every doubt shows at one of the two ends. This is asked for the key of each line, so it looks there first. */
+static const char *doubt_of(struct walrus_slice slice)
+{
+    const char *text = slice.data;
+    if (slice.length == 0 || (is_ordinary(text[0]) && is_ordinary(text[slice.length - 1])))
+        return NULL;
+    return doubt_of_ends(slice);
+}
+
 const char *field_doubt(const struct walrus_field *field)
 {
     if (field->kind != WALRUS_FIELD_KEY && field->kind != WALRUS_FIELD_HEADER)
         return NULL;
-    const char *doubt = doubt_of(field->name);
+    const char *doubt = field->kind == WALRUS_FIELD_HEADER ? doubt_of(field->name) : NULL;
     return doubt != NULL ? doubt : doubt_of(field->value);
 }
 

@@ -1,6 +1,5 @@
 #include "tools/cli/produce_metadata.h"
 
-#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -110,6 +109,9 @@ error_t produce_metadata_parse(const struct cli *cli, struct produce_metadata *m
         if (argument[0] == '\0' || strlen(argument) > ID_BYTES_MAX || strchr(argument, '\t') != NULL)
             argp_error(state, "invalid value for --id: expected 1 to %d bytes, without a tab", ID_BYTES_MAX);
         metadata->id = argument;
+        metadata->id_bytes = strlen(argument);
+        buffer_clear(&metadata->id_text);
+        buffer_printf(&metadata->id_text, "%s\t", argument);
         break;
     case KEY_HEADER:
         add_header(metadata, argument, state);
@@ -138,7 +140,7 @@ error_t produce_metadata_parse(const struct cli *cli, struct produce_metadata *m
             cli_duration_option(state, "--expires", argument, 1, INT64_MAX, "a time such as 30s or 10m, from now");
         break;
     case KEY_AT:
-        (void)time_text(time_option_parse_due(cli, state, "--at", argument), metadata->due_time);
+        metadata->due_ns = time_option_parse_due(cli, state, "--at", argument);
         metadata->typed_due_time = argument;
         metadata->has_due_time = true;
         break;
@@ -173,90 +175,133 @@ static struct walrus_slice take_key(const struct produce_metadata *metadata, str
     return (struct walrus_slice){start + mark, length - mark};
 }
 
-static struct walrus_field time_header(const char *name, const char *time)
+static enum walrus_code add_time_header(struct produce_metadata *metadata, const char *name, uint64_t time_ns,
+                                        struct walrus_error *error)
 {
-    return (struct walrus_field){
-        .kind = WALRUS_FIELD_HEADER, .name = {name, strlen(name)}, .value = {time, strlen(time)}};
+    char text[TIME_TEXT_MAX];
+
+    (void)time_text(time_ns, text);
+    const struct walrus_field header = {
+        .kind = WALRUS_FIELD_HEADER, .name = {name, strlen(name)}, .value = {text, strlen(text)}};
+
+    return walrus_metadata_add(metadata->headers, sizeof(metadata->headers), &metadata->batch_header_bytes, &header,
+                               error);
+}
+
+/*
+ * The input may last for days, so --delay and --expires count anew from each batch. Their headers follow those of
+ * --header, because the last header of a name counts.
+ */
+static enum walrus_code begin_batch(struct produce_metadata *metadata, struct walrus_error *error)
+{
+    enum walrus_code code = WALRUS_OK;
+
+    buffer_clear(&metadata->bytes);
+    metadata->batch_header_bytes = metadata->header_bytes;
+    if (metadata->slices == NULL)
+        metadata->slices = calloc(PRODUCE_ENTRIES_MAX, sizeof *metadata->slices);
+    if (metadata->slices == NULL)
+        return service_fail_memory(error, "add a key and headers");
+    if (metadata->has_delay)
+        code = add_time_header(metadata, WALRUS_NOT_BEFORE, realtime_ns() + metadata->delay_ns, error);
+    else if (metadata->has_due_time)
+        code = add_time_header(metadata, WALRUS_NOT_BEFORE, metadata->due_ns, error);
+    if (code == WALRUS_OK && metadata->lifetime_ns != 0)
+        code = add_time_header(metadata, WALRUS_EXPIRES, realtime_ns() + metadata->lifetime_ns, error);
+    return code;
 }
 
 static enum walrus_code add_id(struct produce_metadata *metadata, uint8_t *room, size_t size, size_t *length,
                                struct walrus_error *error)
 {
-    char text[ID_BYTES_MAX + sizeof("\t18446744073709551615")];
-    int text_length = ++metadata->entry_count == 1
-                          ? snprintf(text, sizeof(text), "%s", metadata->id)
-                          : snprintf(text, sizeof(text), "%s\t%" PRIu64, metadata->id, metadata->entry_count);
+    struct buffer *text = &metadata->id_text;
+
+    if (!text->failed) {
+        text->length = metadata->id_bytes + 1;
+        buffer_add_number(text, ++metadata->entry_count);
+    }
+    if (text->failed)
+        return service_fail_memory(error, "add an id");
     const struct walrus_field header = {
-        .kind = WALRUS_FIELD_HEADER, .name = {WALRUS_ID, strlen(WALRUS_ID)}, .value = {text, (size_t)text_length}};
+        .kind = WALRUS_FIELD_HEADER,
+        .name = {WALRUS_ID, strlen(WALRUS_ID)},
+        .value = {text->chars, metadata->entry_count == 1 ? metadata->id_bytes : text->length}};
 
     return walrus_metadata_add(room, size, length, &header, error);
 }
 
-enum walrus_code produce_metadata_add(struct produce_metadata *metadata, size_t index, struct walrus_slice *entry,
-                                      struct walrus_error *error)
+/* Adds the entry's metadata to metadata->bytes, and sets `*length`. Inlined, it would slow the entries that skip it. */
+[[gnu::noinline]] static enum walrus_code build(struct produce_metadata *metadata, struct walrus_slice *entry,
+                                                size_t *length, struct walrus_error *error)
 {
     const size_t size = WALRUS_METADATA_BUFFER_BYTES;
     const struct walrus_slice line = *entry;
     const struct walrus_field key = {.kind = WALRUS_FIELD_KEY, .value = take_key(metadata, entry)};
-    const struct walrus_field time = {.kind = WALRUS_FIELD_PRODUCER_TIME, .time_ns = metadata->time_ns};
-    size_t length = metadata->header_bytes;
     enum walrus_code code = WALRUS_OK;
 
     examine(metadata, &key);
     if (metadata->starts_lines && (code = examine_first_line(metadata, line, error)) != WALRUS_OK)
         return code;
     metadata->starts_lines = false;
-    if (index == 0)
-        buffer_clear(&metadata->bytes);
-    /* The input may last for days, so the delay starts anew with each batch. */
-    if (index == 0 && metadata->has_delay)
-        (void)time_text(realtime_ns() + metadata->delay_ns, metadata->due_time);
-    if (index == 0 && metadata->lifetime_ns != 0)
-        (void)time_text(realtime_ns() + metadata->lifetime_ns, metadata->expiry_time);
     uint8_t *room = buffer_reserve(&metadata->bytes, size);
 
-    if (metadata->slices == NULL)
-        metadata->slices = calloc(PRODUCE_ENTRIES_MAX, sizeof *metadata->slices);
-    if (room == NULL || metadata->slices == NULL)
+    if (room == NULL)
         return service_fail_memory(error, "add a key and headers");
-    memcpy(room, metadata->headers, length); /* first, because the last header of a name counts */
-    if (metadata->has_delay || metadata->has_due_time) {
-        const struct walrus_field due = time_header(WALRUS_NOT_BEFORE, metadata->due_time);
-
-        code = walrus_metadata_add(room, size, &length, &due, error);
-    }
-    if (code == WALRUS_OK && metadata->lifetime_ns != 0) {
-        const struct walrus_field expiry = time_header(WALRUS_EXPIRES, metadata->expiry_time);
-
-        code = walrus_metadata_add(room, size, &length, &expiry, error);
-    }
-    if (code == WALRUS_OK && metadata->id != NULL)
-        code = add_id(metadata, room, size, &length, error);
+    *length = metadata->batch_header_bytes;
+    if (*length > 0)
+        memcpy(room, metadata->headers, *length);
+    if (metadata->id != NULL)
+        code = add_id(metadata, room, size, length, error);
     if (code == WALRUS_OK && key.value.data != NULL)
-        code = walrus_metadata_add(room, size, &length, &key, error);
-    if (code == WALRUS_OK && metadata->has_time)
-        code = walrus_metadata_add(room, size, &length, &time, error);
+        code = walrus_metadata_add(room, size, length, &key, error);
+    if (code == WALRUS_OK && metadata->has_time) {
+        const struct walrus_field time = {.kind = WALRUS_FIELD_PRODUCER_TIME, .time_ns = metadata->time_ns};
+
+        code = walrus_metadata_add(room, size, length, &time, error);
+    }
     if (code == WALRUS_OK && metadata->empty_is_null && entry->length == 0)
-        code = walrus_metadata_add(room, size, &length, &(struct walrus_field){.kind = WALRUS_FIELD_NULL}, error);
-    if (code == WALRUS_OK && length > WALRUS_METADATA_MAX)
-        code = walrus_metadata_check((struct walrus_slice){room, length}, entry->length, error);
-    metadata->slices[index].length = length;
-    metadata->bytes.length += length;
+        code = walrus_metadata_add(room, size, length, &(struct walrus_field){.kind = WALRUS_FIELD_NULL}, error);
+    if (code == WALRUS_OK && *length > WALRUS_METADATA_MAX)
+        code = walrus_metadata_check((struct walrus_slice){room, *length}, entry->length, error);
+    metadata->bytes.length += *length;
     return code;
+}
+
+/* The entries of a batch then share the bytes of the first one's metadata. */
+static bool is_same_for_all(const struct produce_metadata *metadata)
+{
+    return !metadata->has_separator && metadata->id == NULL && !metadata->empty_is_null;
+}
+
+enum walrus_code produce_metadata_add(struct produce_metadata *metadata, size_t index, struct walrus_slice *entry,
+                                      struct walrus_error *error)
+{
+    if (index > 0 && is_same_for_all(metadata)) {
+        metadata->slices[index].length = metadata->slices[0].length;
+        return WALRUS_OK;
+    }
+    const enum walrus_code code = index == 0 ? begin_batch(metadata, error) : WALRUS_OK;
+
+    return code == WALRUS_OK ? build(metadata, entry, &metadata->slices[index].length, error) : code;
 }
 
 const struct walrus_slice *produce_metadata_list(struct produce_metadata *metadata, size_t count)
 {
+    const bool is_shared = is_same_for_all(metadata);
+
     if (!metadata->is_used)
         return NULL;
-    for (size_t i = 0, at = 0; i < count; at += metadata->slices[i++].length)
+    for (size_t i = 0, at = 0; i < count; i++) {
         metadata->slices[i].data = metadata->bytes.bytes + at;
+        at += is_shared ? 0 : metadata->slices[i].length;
+    }
     return metadata->slices;
 }
 
 void produce_metadata_free(struct produce_metadata *metadata)
 {
     buffer_free(&metadata->bytes);
+    buffer_free(&metadata->id_text);
     free(metadata->slices);
     metadata->slices = NULL;
 }

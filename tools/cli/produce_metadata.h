@@ -42,13 +42,15 @@ struct produce_metadata {
     bool has_delay;
     uint64_t delay_ns;
     bool has_due_time;
-    char due_time[TIME_TEXT_MAX];    /* of --at, or that of the present batch with --delay */
-    uint64_t lifetime_ns;            /* of --expires; 0: not given */
-    char expiry_time[TIME_TEXT_MAX]; /* of the present batch */
+    uint64_t due_ns;      /* of --at */
+    uint64_t lifetime_ns; /* of --expires; 0: not given */
     uint8_t headers[WALRUS_METADATA_BUFFER_BYTES];
     size_t header_bytes;
+    size_t batch_header_bytes; /* also counts the times of the present batch, which follow those of --header */
+    struct buffer id_text;     /* the id, a tab and the number of the last entry */
+    size_t id_bytes;
 
-    struct buffer bytes;         /* the metadata of the entries that wait for their append */
+    struct buffer bytes; /* the metadata of the entries that wait for their append; only once if it is the same */
     struct walrus_slice *slices; /* PRODUCE_ENTRIES_MAX of them, from the first entry on */
 };
 

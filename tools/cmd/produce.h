@@ -50,7 +50,9 @@ struct produce {
     struct walrus_slice slices[PRODUCE_ENTRIES_MAX];
     size_t slice_count;
     size_t slice_limit;
+    size_t request_bytes; /* that the slices and their metadata need; 0 without metadata */
     struct produce_metadata metadata;
+    struct walrus_error refusal; /* of an entry's metadata; a hardened build would clear a local one for each entry */
 
     uint64_t entries;
     uint64_t bytes;   /* only with --json */

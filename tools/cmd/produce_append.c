@@ -411,6 +411,7 @@ int produce_append(struct produce *produce)
     int status = contact_log(produce->contact) == NULL && count > 0 ? reopen(produce) : CLI_OK;
 
     produce->slice_count = 0;
+    produce->request_bytes = 0;
     if (status == CLI_OK && count > 0)
         status = notice_changes(produce);
     if (status == CLI_OK && count > 0)

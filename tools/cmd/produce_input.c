@@ -27,10 +27,17 @@
 
 #define BUFFER_BYTES ((size_t)512 << 10)
 #define PARTITIONED_BUFFER_BYTES (4 * BUFFER_BYTES) /* each partition costs a round trip for each read */
-#define METADATA_BYTES ((size_t)1 << 20)            /* a batch ends once it has this much metadata */
 #define FIRST_INPUT_MS 1000 /* then a silent pipe gets its topic, for which readers may be waiting */
 #define SHOWN_BYTES 200     /* of a dropped line */
 #define BINARY_ADVICE "convert it to UTF-8 text, or store it in a new topic with --whole-file"
+
+/*
+ * A batch with metadata ends once its request has this size. The daemon frees the memory for a request of more than
+ * 1 MiB after each one, and new pages are slow.
+ */
+constexpr size_t REQUEST_BYTES = (size_t)1020 << 10;
+constexpr size_t PARTITIONED_REQUEST_BYTES = 4 * REQUEST_BYTES;
+constexpr size_t LENGTHS_BYTES = 2 * sizeof(uint64_t); /* of an entry and of its metadata, in a request */
 
 /* At once, because the input may never end. */
 static void note_doubt(struct produce *produce)
@@ -45,19 +52,21 @@ static void note_doubt(struct produce *produce)
 
 __attribute__((noinline)) static int add_with_metadata(struct produce *produce, struct walrus_slice entry)
 {
-    struct walrus_error error;
+    const size_t index = produce->slice_count;
 
-    if (produce_metadata_add(&produce->metadata, produce->slice_count, &entry, &error) != WALRUS_OK) {
+    if (produce_metadata_add(&produce->metadata, index, &entry, &produce->refusal) != WALRUS_OK) {
         int status = produce_append(produce);
 
-        return status == CLI_OK ? produce_fail(produce, &error) : status;
+        return status == CLI_OK ? produce_fail(produce, &produce->refusal) : status;
     }
     if (produce->metadata.remark[0] != '\0' && !produce->has_noted_doubt)
         note_doubt(produce);
     produce->slices[produce->slice_count++] = entry;
-    if (produce->slice_count == produce->slice_limit || produce->metadata.bytes.length >= METADATA_BYTES)
-        return produce_append(produce);
-    return CLI_OK;
+    produce->request_bytes += LENGTHS_BYTES + produce->metadata.slices[index].length + entry.length;
+    const size_t most_bytes = produce->is_partitioned ? PARTITIONED_REQUEST_BYTES : REQUEST_BYTES;
+    const bool is_full = produce->slice_count == produce->slice_limit || produce->request_bytes >= most_bytes;
+
+    return is_full ? produce_append(produce) : CLI_OK;
 }
 
 static int add(struct produce *produce, const char *data, size_t length)

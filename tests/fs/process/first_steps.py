@@ -225,6 +225,8 @@ class Files(Tool):
         self.tool("produce", "--entry-key=a b", "t", given=b"1\n")
         for option, line, cause in (("--key-separator=,", b'"ann",1\n', b"key has quotes"),
                                     ("--key-separator=,", b"ann ,1\n", b"key has spaces"),
+                                    ("--key-separator=,", b"'ann',1\n", b"key has quotes"),
+                                    ("--key-separator=,", b"\xc2\xa0ann,1\n", b"key has spaces"),
                                     ("--key-separator=,", b"ann;1\n", b"lacks the --key-separator"),
                                     ("--header=trace =a1", b"1\n", b"header has spaces")):
             self.assertEqual(self.tool("produce", option, "t", given=line * 2).stderr.count(cause), 1, option)

@@ -29,6 +29,25 @@ END
     expect "$1: lengths and times" "2/-1 -1/-1 0/-1 1/1769860800500 -1/-1" "$(walrus consume -f '%K/%P\n' "$1" | xargs)"
 }
 
+# Each entry keeps its own fields, also where a batch ends because it is full. The header fills several for each read.
+many_batches() { # NAMESPACE
+    local pad numbered='{ print "k" $1 ":" ($1 % 7 ? $1 : "") }'
+    pad=$(printf '%0300d' 0)
+    seq 12000 | awk "$numbered" >many
+    walrus produce --entry-key k --header "a=$pad" --at @5 --expires 1h "$1/same" many
+    same "$1: the same fields" <(sed "s/^/k $pad 1970-01-01T00:00:05.000000000Z /" many) \
+        <(walrus cat -f '%k %{a} %{walrus.not-before} %s\n' "$1/same")
+    expect "$1: each header once" 3 "$(walrus cat --json "$1/same" | jq '.headers | length' | sort -u)"
+    walrus produce --key-separator : --header "a=$pad" "$1/keys" many
+    same "$1: own keys" <(sed "s/^/$pad /" many) <(walrus cat -f '%{a} %k:%s\n' "$1/keys")
+    walrus topic create --unique 1h "$1/ids"
+    walrus produce --id job --header "a=$pad" "$1/ids" many
+    same "$1: own ids" <(awk '{ print "job" (NR > 1 ? "\t" NR : ""), $0 }' many) \
+        <(walrus cat -f '%{walrus.id} %s\n' "$1/ids")
+    printf 'a\n\nb\n' | walrus produce --empty-as-null "$1/null"
+    expect "$1: own null marks" "null true null" "$(walrus cat --json "$1/null" | jq .null | xargs)"
+}
+
 produce_and_read direct
 same "dump --json" wanted <(walrus dump --json --payload | jq -c 'select(.kind == "entry")' |
     jq -c 'with_entries(select(.key | test("^(headers|key|producer|null|data)")))')
@@ -45,6 +64,7 @@ printf 'a:1\n%70000s:2\nc:3\n' k >long
 refused "limit of 61440" walrus produce --key-separator : stopped long
 expect "before the long key" a1 "$(walrus cat -f '%k%s' stopped)"
 yes "$(printf '%60000s:x' k)" | head -n 40 | walrus produce --key-separator : large
+many_batches alone
 
 # Whatever a producer writes, a job gets it as text, under names of ours, and only for its own entry.
 {
@@ -67,6 +87,7 @@ same "the environment of jobs" wanted.jobs got
 
 start -o transport=plain
 produce_and_read served
+many_batches daemon
 same ".records" wanted <(fields <"$MNT/.records/served")
 expect "size" 19 "$(stat -c %s "$MNT/served")"
 expect "large keys through the daemon" 40 "$(walrus consume -f '%K\n' large | grep -cx 60000)"
