@@ -364,7 +364,10 @@ static bool look_at_source(struct copy_command *command)
         copy_scan_find_changes(copier);
     if (copier->target != nullptr)
         copy_choice_remember(copier);
-    command->rests_ms = monotonic_ms() + SCAN_SHARE * (monotonic_ms() - now_ms);
+    /* One slow scan may only mean that the process was stopped meanwhile, or that a disk has stalled. */
+    const uint64_t took_ms = monotonic_ms() - now_ms;
+    command->rests_ms = monotonic_ms() + SCAN_SHARE * MIN(took_ms, command->scan_took_ms);
+    command->scan_took_ms = took_ms;
     command->scans_ms = monotonic_ms() + (command->watch != NULL   ? CHECK_MS
                                           : copier->notify_fd >= 0 ? FILE_SCAN_MS
                                                                    : SCAN_MS);

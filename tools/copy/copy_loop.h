@@ -24,6 +24,7 @@ struct copy_command {
     struct log_changes changes;
     bool has_new_names;
     uint64_t rests_ms; /* no scan begins before this */
+    uint64_t scan_took_ms;
     uint64_t scans_ms;
     uint64_t checks_ms;
     uint64_t commits_ms;

@@ -85,8 +85,12 @@ static struct file_log *find_log(const struct file_source *source, const char *p
     return log;
 }
 
-/* Finds or adds the log of a file that an argument matches. Null if another log has its topic, or without memory. */
-static struct file_log *want_log(struct copier *copier, const char *path, struct file_match match)
+/*
+ * Finds or adds the log of a path that an argument matches. Null if another log has its topic, or without memory. A
+ * log that has neither a place nor a file gives way, but not to another such one of this scan: they would take turns
+ * for ever.
+ */
+static struct file_log *want_log(struct copier *copier, const char *path, struct file_match match, bool has_file)
 {
     struct file_source *source = copier->files;
     const size_t bytes = name_unpacked_bytes(path);
@@ -97,7 +101,8 @@ static struct file_log *want_log(struct copier *copier, const char *path, struct
     if (log != nullptr || match.name_at >= bytes)
         return log;
     HASH_FIND_STR(copier->routes, file_topic_name(path + match.name_at, bytes - match.name_at, name), route);
-    if (route != nullptr && route->file->ledger.standing == LOG_NEW && route->scan != copier->scan) {
+    if (route != nullptr && route->file->ledger.standing == LOG_NEW && route->scan != copier->scan &&
+        (has_file || route->file->wanted_scan != copier->scan)) {
         remove_log(source, route->file);
     } else if (route != nullptr) {
         return nullptr;
@@ -126,7 +131,7 @@ static void want_indexed(struct copier *copier, const char *path, size_t name_at
     if (!file_patterns_match(&copier->files->lister.patterns, path, &match))
         return;
     match.name_at = name_at;
-    struct file_log *log = want_log(copier, path, match);
+    struct file_log *log = want_log(copier, path, match, true);
     if (log != nullptr)
         log->is_indexed = copier->files->has_upgraded = true;
 }
@@ -152,7 +157,7 @@ static enum walrus_code want_path(struct copier *copier, const char *path, bool 
         }
         match.name_at = has_old_name ? match.old_name_at : match.name_at;
         const struct route *other = nullptr;
-        if ((log = want_log(copier, path, match)) == nullptr && has_file && match.name_at < strlen(unpacked))
+        if ((log = want_log(copier, path, match, has_file)) == nullptr && has_file && match.name_at < strlen(unpacked))
             HASH_FIND_STR(copier->routes,
                           file_topic_name(unpacked + match.name_at, strlen(unpacked + match.name_at), name), other);
         if (other != nullptr) {
@@ -298,7 +303,7 @@ static enum walrus_code check_names(struct copier *copier, struct walrus_error *
 
         if (code == WALRUS_OK && copier->cli->argument_count > 1 && name->file != nullptr &&
             !name_is_packed(name->path) && file_patterns_match(&source->lister.patterns, name->path, &match) &&
-            want_log(copier, name->path, match) == nullptr)
+            want_log(copier, name->path, match, true) == nullptr)
             code = service_fail(error, WALRUS_E_INVALID, EEXIST,
                                 "'%s' and a file of another argument would share the topic '%s'; " CLASH_REMEDY,
                                 name->path, name->path + match.name_at);

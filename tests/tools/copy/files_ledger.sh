@@ -50,6 +50,15 @@ has day-1.log 1
 has day-2.log 2
 has job.log 3
 
+# ---- a run ends although the files of two arguments could be rotations of two logs with one topic
+begin rivals
+mkdir rivals/{a,b}
+copy rivals/{a,b}
+put a/app-1.log 1
+put b/app-2.log 2
+timeout -s KILL 20 "$WALRUS" copy --files --to hub --into rivals rivals/{a,b} || fail "two directories"
+lists "app-1.log app-2.log"
+
 # ---- svlogd, multilog and s6-log: two rotations between runs, one of them packed, and the oldest pruned
 begin stamps
 put current 1
@@ -413,7 +422,7 @@ cmp -s whole view/late/app.log || said "may also be repeated" # if the machine h
 # ---- a follower has yet to read a deleted file, of which logrotate's backup has more; those lines come before the next file
 put cut.log 1
 eventually grep -qs 1 view/late/cut.log
-kill -STOP $copier
+freeze $copier
 put cut.log 2
 seq 3 | gzip >late/cut.log.1.gz-2027010911.backup
 mv late/cut.log{,.2}
@@ -463,7 +472,7 @@ eventually grep -q "big.log.*may also be repeated" said
 
 # ---- a follower says that rotations are out of its sight, because it may have missed one
 mkdir elsewhere
-kill -STOP $copier
+freeze $copier
 for number in 1 2; do
     mv late/app.log elsewhere/$number
     put app.log "after $number"

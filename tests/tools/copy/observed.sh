@@ -39,6 +39,17 @@ if strace -o /dev/null true 2>/dev/null || leave_out "strace may not trace"; the
     grep -q "fsync([0-9]*<$PWD/empty.log>" calls || fail "the empty file was not synced: $(<calls)"
     strace -f -y -e trace=fsync -o calls "$WALRUS" copy --files --to hub --into traced empty.log
     ! grep -q "<$PWD/empty.log>" calls || fail "a run with nothing new has synced the file"
+    # A follower that has stalled once in a listing does not rest for ten times as long.
+    mkdir stalled
+    echo 1 >stalled/first
+    kill "$copier"
+    wait "$copier"
+    strace -D -o /dev/null -P "$PWD/stalled" -e inject=getdents64:delay_exit=3s:when=1 \
+        "$WALRUS" copy --files --follow --to hub --into stalled stalled & copier=$!
+    has_line() { "$WALRUS" -D hub cat "stalled/$1" | grep -q .; }
+    eventually has_line first
+    echo 2 >stalled/second
+    PATIENCE=20 eventually has_line second
     # A small file takes three syncs. Those of the new topics and of their lines are shared.
     mkdir many
     seq 250 | split -l 1 - many/
