@@ -41,7 +41,7 @@ is its content after unpacking. Five rules decide what is sent:
 . What the files do not show is reported, and a single run exits with 65: a log file that is gone or rewritten, a new file beside
   one that was renamed outside rule 4, a short file that has the same bytes again or whose next file only begins alike, and an
   archive that is cut short. A file that is gone or begun anew after an idle day fails no run, and neither does an empty lock
-  file.
+  file. A loss at which the files only hint, such as a deleted rotation that was still written, is mentioned and fails no run.
 
 Rotated files are looked for in the log file's directory and three levels below it, beside the target of a link, and in the
 _olddir_ that _/etc/logrotate.conf_ or _/etc/logrotate.d_ gives at the start. They go by the dates in their names, or else by

@@ -1,4 +1,5 @@
-/* file_draft.h - a plan while it is being made. It is private to file_plan.c, file_heirs.c and file_draft.c. */
+/* file_draft.h - a plan while it is being made. It is private to file_plan.c, file_heirs.c, file_hints.c and
+ * file_draft.c. */
 #ifndef WALRUS_TOOLS_FILE_DRAFT_H
 #define WALRUS_TOOLS_FILE_DRAFT_H
 
@@ -180,5 +181,8 @@ bool draft_replace_original(struct planner *planner, struct draft *draft, struct
 void draft_follow_rows(struct planner *planner, struct draft *draft);
 void draft_find_heirs(struct planner *planner, struct draft *draft);
 void draft_find_unrelated_heirs(struct planner *planner, struct draft *draft, size_t free_count);
+
+/* For rule 5. Call it when each file has its row, and before the missing ones are judged. */
+void draft_give_hints(struct planner *planner, struct draft *draft);
 
 #endif

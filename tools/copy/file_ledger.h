@@ -211,9 +211,12 @@ struct log_plan {
 };
 
 enum report_kind : uint8_t {
-    REPORT_GONE,
     REPORT_IDLE_GONE,
     REPORT_IDLE_REUSED,
+    REPORT_WRITER_STAYED,
+    REPORT_HOLE,
+    REPORT_OLDEST_ROTATION,
+    REPORT_GONE, /* this and all after it fail a single run */
     REPORT_REWRITTEN,
     REPORT_STILL_EMPTY, /* but with a new time */
     REPORT_SAME_BYTES,

@@ -74,6 +74,12 @@ void file_tell_report(struct route *route, const struct plan_report *report)
         [REPORT_GONE] = "it is gone, and no other file has its lines; keep more rotations, or name their directory",
         [REPORT_IDLE_GONE] = "it is gone, after it had been idle for a day",
         [REPORT_IDLE_REUSED] = "it was begun anew after it had been idle for a day, and is copied from its start",
+        [REPORT_WRITER_STAYED] = "it was still written after its rotation, and is gone; let its writer reopen the log, "
+                                 "or keep more rotations",
+        [REPORT_HOLE] = "was empty and now begins with zeros, so lines may be missing; if it was truncated, keep a "
+                        "copy as its rotation",
+        [REPORT_OLDEST_ROTATION] = "is the oldest rotation left, and is known only by the log's banner; if an earlier "
+                                   "one has expired, lines may be missing, so keep more rotations",
         [REPORT_REWRITTEN] =
             "it was rewritten or replaced, and no other file has its lines; the new text is copied from "
             "its start, so lines may also be repeated",
@@ -104,5 +110,5 @@ void file_tell_report(struct route *route, const struct plan_report *report)
                  route->name, report->text.mark.offset, path, texts[report->kind]);
     else
         file_tell(route->copier, "%s: '%s' %s", route->name, path, texts[report->kind]);
-    route->copier->has_lost |= report->kind != REPORT_IDLE_GONE && report->kind != REPORT_IDLE_REUSED;
+    route->copier->has_lost |= report->kind >= REPORT_GONE;
 }

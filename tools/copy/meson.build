@@ -12,6 +12,7 @@ tool_sources += files(
   'copy_target.c',
   'file_draft.c',
   'file_heirs.c',
+  'file_hints.c',
   'file_listing.c',
   'file_names.c',
   'file_pages.c',

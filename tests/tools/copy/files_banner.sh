@@ -67,6 +67,25 @@ put banner 3
 ends 65 "$into/*.log"
 said "app.log.1' begins like a file that is gone"
 
+# ---- an archive has no such times. It is mentioned if all older rotations have expired, so that the file may have too
+for kept in 2 3 5; do
+    begin kept-$kept
+    for round in 0 1 2 3; do
+        put banner
+        [ $round != 1 ] || copy "$into"
+        put $round
+        mv "$into/app.log" "$into/app.log-2027010$((round + 1))"
+        gzip "$into/app.log-2027010$((round + 1))"
+        rm -f "$into/app.log-2027010$((round + 1 - kept)).gz"
+    done
+    put banner
+    copy "$into"
+    expect "the hints with $kept rotations" $((kept < 5)) "$(grep -c "is the oldest rotation left" said)"
+    [ $kept = 2 ] || has app.log "banner 0 banner 1 banner 2 banner 3 banner"
+    copy "$into"
+    expect "what the next run says" "" "$(<said)"
+done
+
 # ---- a copy that takes the file's place is no loss
 replaced() { cp "$into/app.log" new; sleep 0.02; mv new "$into/app.log"; }
 restored() { cp -p "$into/app.log" new; rm "$into/app.log"; sleep 0.02; cp -p new "$into/app.log"; }

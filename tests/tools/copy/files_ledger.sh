@@ -343,6 +343,42 @@ said "app.log.1.gz', because that archive is cut short"
 expect "the lines before the cut" "" "$(hub cat cut/app.log | awk '$0 != NR && $0 != "last"')"
 copy cut
 
+# ---- a hint fails no run: a rotation is deleted while its writer was last seen there, and not in the next file
+for writer in stays moves; do
+    begin $writer
+    put app.log 1
+    mv $writer/app.log{,.1}
+    : >$writer/app.log
+    sleep 0.02
+    put app.log.1 2
+    [ $writer = stays ] || put app.log 3
+    copy $writer
+    rm $writer/app.log.1
+    copy $writer
+    if [ $writer = stays ]; then said "still written after its rotation"; copy $writer; fi
+    expect "what it says of a writer that $writer" "" "$(<said)"
+done
+
+# ---- so do the zeros that a writer leaves in a truncated log, unless a rotation has that many bytes
+begin zeros
+exec {log}>zeros/app.log
+copy zeros
+echo lost >&$log
+: >zeros/app.log
+echo 1 >&$log
+copy zeros
+said "now begins with zeros"
+for line in 2 3; do
+    cp zeros/app.log zeros/app.log-2027010$line
+    : >zeros/app.log
+    copy zeros
+    echo $line >&$log
+    copy zeros
+    expect "what it says after copytruncate" "" "$(<said)"
+done
+exec {log}>&-
+has app.log "1 2 3"
+
 # ---- the source is known by its files, and not by the machine
 if is_root || leave_out "another machine needs root"; then
     as_machine() {

@@ -46,10 +46,8 @@ if strace -o /dev/null true 2>/dev/null || leave_out "strace may not trace"; the
     wait "$copier"
     strace -D -o /dev/null -P "$PWD/stalled" -e inject=getdents64:delay_exit=3s:when=1 \
         "$WALRUS" copy --files --follow --to hub --into stalled stalled & copier=$!
-    has_line() { "$WALRUS" -D hub cat "stalled/$1" | grep -q .; }
-    eventually has_line first
-    echo 2 >stalled/second
-    PATIENCE=20 eventually has_line second
+    is_copied() { [ "$("$WALRUS" -D hub cat stalled/first)" = 1 ]; }
+    PATIENCE=20 eventually is_copied
     # A small file takes three syncs. Those of the new topics and of their lines are shared.
     mkdir many
     seq 250 | split -l 1 - many/

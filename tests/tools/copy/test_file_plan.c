@@ -66,7 +66,8 @@ static struct world {
     uint64_t olddir_ns; /* when a name in it has last changed */
     bool matches_all;   /* the argument is the directory, and not the logs' names */
     bool follows;
-    bool has_births; /* otherwise a new file of another log may get the identity of the last deleted one */
+    bool has_expired; /* rotations were deleted */
+    bool has_births;  /* otherwise a new file of another log may get the identity of the last deleted one */
     uint64_t free_id;
     const struct writer *actor, *freer;
     struct disk_file files[FILES_MAX];
@@ -415,8 +416,9 @@ static bool look_once(bool may_stop, bool is_torn)
         /* A short file that was replaced and then written looks like a log's next file with the same banner. */
         const bool is_fair =
             report->kind == REPORT_SAME_BANNER && report->log < WRITERS && world.writers[report->log].way == RSYNC;
+        const bool is_hint = report->kind == REPORT_WRITER_STAYED || report->kind == REPORT_OLDEST_ROTATION;
 
-        if (!plan.logs[report->log].is_held && !is_fair) {
+        if (!plan.logs[report->log].is_held && !is_fair && !(is_hint && world.has_expired)) {
             world.reports++;
             world.last_report = *report;
         }
@@ -547,6 +549,7 @@ static void each_loss_is_reported([[maybe_unused]] void **state)
 static void rows_leave_with_their_files([[maybe_unused]] void **state)
 {
     run_episode(first_seed);
+    world.has_expired = true;
     for (struct disk_file *file = world.files; file < world.files + world.file_count; file++) {
         if (file != world.writers[0].open && file != world.writers[1].open && file != world.writers[2].open)
             name(file, "%s", "");
