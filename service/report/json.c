@@ -2,41 +2,64 @@
 
 #include <stdint.h>
 #include <string.h>
+#include <sys/param.h>
 
+typedef uint8_t byte_vector __attribute__((vector_size(16)));
 
+constexpr size_t ESCAPE_BYTES_MAX = 6;
+constexpr size_t PART_BYTES = 256; /* each part reserves room for its worst case */
 
-static bool stands_for_itself(uint8_t byte)
+static bool needs_no_escape(byte_vector bytes)
 {
-    return byte >= 0x20 && byte != '"' && byte != '\\';
+    const byte_vector special = (byte_vector)((bytes < 0x20) | (bytes == '"') | (bytes == '\\'));
+    uint64_t halves[2];
+    memcpy(halves, &special, sizeof halves);
+    return (halves[0] | halves[1]) == 0;
 }
 
-static void add_escape(struct buffer *text, uint8_t byte)
+static char *put_control(char *to, uint8_t byte)
 {
-    static const char short_bytes[] = "\"\\\b\f\n\r\t";
-    static const char short_letters[] = "\"\\bfnrt";
-    const char *found = byte != '\0' ? strchr(short_bytes, byte) : NULL;
-    if (found != NULL) {
-        const char escape[2] = {'\\', short_letters[found - short_bytes]};
-        buffer_append(text, escape, sizeof escape);
-    } else {
-        buffer_printf(text, "\\u%04x", byte);
+    static const char letters[0x20] = {['\b'] = 'b', ['\f'] = 'f', ['\n'] = 'n', ['\r'] = 'r', ['\t'] = 't'};
+    static const char digits[] = "0123456789abcdef";
+    if (letters[byte] != '\0') {
+        return mempcpy(to, (char[]){'\\', letters[byte]}, 2);
     }
+    return mempcpy(to, (char[]){'\\', 'u', '0', '0', digits[byte >> 4], digits[byte & 15]}, ESCAPE_BYTES_MAX);
+}
+
+/* Returns the end of what it has written. Many logs are full of quotes, so a quote takes no branch. */
+static inline char *put_escaped(char *to, const uint8_t *bytes, size_t length)
+{
+    static const uint8_t backslashes[256] = {['"'] = 1, ['\\'] = 1};
+    for (size_t i = 0; i < length; i++) {
+        const uint8_t byte = bytes[i];
+        if (__builtin_expect(byte < 0x20, false)) {
+            to = put_control(to, byte);
+            continue;
+        }
+        *to = '\\';
+        to += backslashes[byte];
+        *to++ = (char)byte;
+    }
+    return to;
 }
 
 void json_add_escaped(struct buffer *text, const void *bytes, size_t length)
 {
     const uint8_t *at = bytes;
-    const uint8_t *end = at + length;
-    while (at < end) {
-        const uint8_t *stop = at;
-        while (stop < end && stands_for_itself(*stop)) {
-            stop++;
+    while (length > 0) {
+        size_t left = MIN(length, PART_BYTES);
+        char *to = buffer_reserve(text, left * ESCAPE_BYTES_MAX);
+        if (to == nullptr) {
+            return;
         }
-        buffer_append(text, at, (size_t)(stop - at));
-        if (stop < end) {
-            add_escape(text, *stop++);
+        length -= left;
+        for (byte_vector next; left >= sizeof next; at += sizeof next, left -= sizeof next) {
+            memcpy(&next, at, sizeof next);
+            to = needs_no_escape(next) ? mempcpy(to, &next, sizeof next) : put_escaped(to, at, sizeof next);
         }
-        at = stop;
+        text->length = (size_t)(put_escaped(to, at, left) - text->chars);
+        at += left;
     }
 }
 

@@ -67,6 +67,30 @@ static void strings_are_escaped(void **state)
     expect(&text, "\"\"");
 }
 
+/* Every byte at every place of a long text, and in a text of its own kind, must survive jansson's parser. */
+static void long_strings_are_escaped(void **state)
+{
+    (void)state;
+    char bytes[300];
+    for (int byte = 0; byte < 0x80; byte++) {
+        for (size_t place = 0; place <= sizeof bytes; place++) {
+            struct buffer text = {};
+            for (size_t i = 0; i < sizeof bytes; i++) {
+                bytes[i] = (char)(i == place || place == sizeof bytes ? byte : 'a' + (int)(i % 26));
+            }
+            buffer_append(&text, "\"", 1);
+            json_add_escaped(&text, bytes, sizeof bytes);
+            assert_true(text.length <= text.capacity);
+            buffer_append(&text, "\"", 1);
+            json_t *string = json_loadb(text.chars, text.length, JSON_DECODE_ANY | JSON_ALLOW_NUL, nullptr);
+            assert_int_equal(json_string_length(string), sizeof bytes);
+            assert_memory_equal(json_string_value(string), bytes, sizeof bytes);
+            json_decref(string);
+            buffer_free(&text);
+        }
+    }
+}
+
 static void bytes_are_base64(void **state)
 {
     (void)state;
@@ -100,6 +124,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(text_is_utf8),
         cmocka_unit_test(strings_are_escaped),
+        cmocka_unit_test(long_strings_are_escaped),
         cmocka_unit_test(bytes_are_base64),
         cmocka_unit_test(times_are_utc),
     };
