@@ -87,7 +87,9 @@ int block_narrow(struct block_scan *scan, const struct block *block, const struc
     while (rc > 0 && high > low + LINEAR_BYTES) {
         uint64_t middle = low + (high - low) / 2;
         uint64_t limit = min_u64(high, middle + PROBE_BYTES);
-        bool is_walking = low < walk_until || low + record_total_bytes(&low_header) > middle;
+        /* After a large entry, the next ones are probably large too, and a probe would search one of them in vain. */
+        const uint64_t low_bytes = record_total_bytes(&low_header);
+        bool is_walking = low < walk_until || low + low_bytes > middle || low_bytes > PROBE_BYTES;
         rc = is_walking ? 2 : probe(scan, middle, limit, &found, &header);
         if (rc < 0)
             break;
