@@ -32,10 +32,11 @@ struct chunk {
     /* The reader sets the kind, and the members that it names. */
     enum {
         CHUNK_TEXT,    /* text and time_ns */
-        CHUNK_FRAME,   /* frame, stored, start and end */
+        CHUNK_FRAME,   /* frame, sequence, stored, start and end */
         CHUNK_ENTRIES, /* entries and framing */
     } kind;
     struct walrus_frame frame;
+    uint64_t sequence; /* of the entry at `start` */
     struct buffer stored;
     struct walrus_entries entries;
     enum walrus_framing framing;

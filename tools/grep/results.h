@@ -49,6 +49,7 @@ struct source {
     uint64_t taken;        /* merged results so far, of all pieces */
     struct kept *merged;   /* if set, it gets each selected record with its context, instead of standard output */
     struct open_record open;
+    size_t unmatched_bytes; /* searched since the last selected record, or since frames were skipped */
 };
 
 /* Zero-initialize it, and set the first part. */

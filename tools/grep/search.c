@@ -11,13 +11,14 @@ struct pass {
     struct search *search;
     struct source *source;
     struct replay *replay;
-    int status; /* after a failure, later chunks are dropped */
+    int status;              /* after a failure, later chunks are dropped */
+    uint64_t found_sequence; /* likewise once skip_frames() has found where it ends; otherwise UINT64_MAX */
 };
 
 static bool is_over(const struct pass *pass)
 {
-    return pass->status != CLI_OK || results_are_complete(&pass->search->results, pass->source) ||
-           out_is_stopped(&std_out);
+    return pass->status != CLI_OK || pass->found_sequence != UINT64_MAX ||
+           results_are_complete(&pass->search->results, pass->source) || out_is_stopped(&std_out);
 }
 
 static int report_fault(const struct pass *pass, enum chunk_fault fault)
@@ -33,8 +34,15 @@ static int report_fault(const struct pass *pass, enum chunk_fault fault)
 
 static void finish_chunk(struct pass *pass, struct chunk *chunk)
 {
+    const bool has_found = chunk->spans.length > 0 || chunk->fault != CHUNK_SOUND;
+
     if (is_over(pass))
         return;
+    if (has_found && chunk->kind == CHUNK_FRAME && pass->source->merged != nullptr) {
+        pass->found_sequence = chunk->sequence;
+        return;
+    }
+    pass->source->unmatched_bytes = has_found ? 0 : pass->source->unmatched_bytes + chunk->end - chunk->start;
     if (chunk->may_go_on)
         open_record_add(&pass->search->results, pass->source, chunk);
     else
@@ -108,6 +116,7 @@ static bool add_frames(struct pass *pass, struct runs *runs)
 
         chunk->kind = CHUNK_FRAME;
         chunk->frame = frame;
+        chunk->sequence = MAX(frame.sequence, runs->done.sequence);
         chunk->start = offset - frame.offset;
         offset = MIN(frame.offset + frame.stream_bytes, end.offset);
         chunk->end = offset - frame.offset;
@@ -141,6 +150,31 @@ static void add_stream(struct pass *pass, uint64_t to)
     while (runs.done.offset < runs.end.offset && !is_over(pass) && (add_frames(pass, &runs) || add_run(pass, &runs)))
         continue;
     replay_end_runs(pass->replay, &runs);
+}
+
+/*
+ * A merge needs the time of each result, which only single entries have. But frames are searched several times as fast.
+ * So this passes over the frames without a result, and leaves the first one that has any to be read as entries.
+ */
+static void skip_frames(struct pass *pass, uint64_t to)
+{
+    struct runs runs;
+
+    if (!is_over(pass) && replay_begin_runs(pass->replay, &runs, to)) {
+        while (runs.done.offset < runs.end.offset && !is_over(pass) && add_frames(pass, &runs))
+            continue;
+        finish_chunks(pass);
+        runs.done.sequence = MIN(runs.done.sequence, pass->found_sequence);
+        replay_end_runs(pass->replay, &runs);
+    }
+    pass->found_sequence = UINT64_MAX;
+    pass->source->unmatched_bytes = 0;
+}
+
+/* Each frame with a result is read twice, so results must be rare. A joined record needs the time of its first line. */
+static bool may_skip_frames(const struct search *search, const struct source *source)
+{
+    return source->unmatched_bytes >= RUN_BYTES && !search->selection.joins_lines;
 }
 
 /* Returns false if there are none. */
@@ -214,17 +248,19 @@ static void add_gzip(struct pass *pass, uint64_t to)
 
 int search_range(struct search *search, struct source *source, struct replay *replay, uint64_t to, uint64_t reads_max)
 {
-    struct pass pass = {.search = search, .source = source, .replay = replay};
-    const bool can_use_stream =
-        source->printer.framing == WALRUS_FRAMING_LINE && !search->selection.is_of_entries && source->merged == NULL;
+    struct pass pass = {.search = search, .source = source, .replay = replay, .found_sequence = UINT64_MAX};
+    const bool can_use_stream = source->printer.framing == WALRUS_FRAMING_LINE && !search->selection.is_of_entries;
+    const bool needs_times = source->merged != nullptr;
 
     out_flush(&std_out); /* the results of small topics must not wait for this one */
     if (source->gzip_ns != 0) {
         add_gzip(&pass, to);
         return pass.status;
     }
+    if (can_use_stream && needs_times && may_skip_frames(search, source))
+        skip_frames(&pass, to);
     do {
-        if (can_use_stream && replay->position.sequence + STREAM_ENTRIES_MIN <= to)
+        if (can_use_stream && !needs_times && replay->position.sequence + STREAM_ENTRIES_MIN <= to)
             add_stream(&pass, to);
     } while (add_entries(&pass, to) && --reads_max > 0);
     finish_chunks(&pass);

@@ -89,6 +89,29 @@ class Features(MountTest):
         self.assertTrue(self.lines("grep", "--merge", "7$", "logs") == wanted)
         self.assertEqual(self.lines("grep", "--merge", "-m", "1", "-h", "7$", "logs/c", "logs/b"), ["1 7", "3 7"])
 
+    def test_merge_of_rare_results_in_frames(self):
+        """A merge passes over frames without a result, which must not change what it prints."""
+        def line(number):
+            return f"{number:06} ".ljust(100, ".")
+
+        def search_all():
+            return [self.lines("grep", "--merge", "-E", *options, pattern, "logs") for options, pattern in searches]
+
+        self.lines("topic", "create", *(f"logs/empty{number}" for number in range(64)))  # so that each read is small
+        for turn in range(8):
+            self.append(f"logs/{'ab'[turn % 2]}", *map(line, range(turn * 20000, (turn + 1) * 20000)))
+        chosen = [[*range(first, 160000, 31013), 159999] for first in range(9000, 24000, 1500)]
+        patterns = ["^(" + "|".join(f"{number:06}" for number in numbers) + ") " for numbers in chosen]
+        searches = [(["-h"], pattern) for pattern in patterns]
+        searches += [(options.split(), patterns[3])
+                     for options in ("-n -C 2", "-B 6000", "-A 12000", "-m 2", "--last 3")]
+        searches += [(["-v"], "^.[^5]|^..[^5]")]
+        plain = search_all()
+        self.assertEqual(plain[:len(chosen)], [list(map(line, numbers)) for numbers in chosen])
+        self.lines("compress")
+        for search, packed, wanted in zip(searches, search_all(), plain):
+            self.assertTrue(packed == wanted, search)
+
     def test_entries(self):
         self.lines("topic", "create", "jobs", "framing=write")
         for payload in "one", "two\nthree", "four\n":
@@ -134,6 +157,20 @@ class Features(MountTest):
             self.assertEqual((grep.returncode, grep.stderr.replace("walrus grep", "walrus cat")), (code, cat.stderr))
             self.assertTrue(grep.stdout == cat.stdout and 0 < cat.stdout.count("\n") < 60000)
         self.assertEqual(self.lines("grep", "-m", "1", "-o", "line", "web"), ["line"])
+
+    def test_merge_does_not_pass_over_a_damaged_frame(self):
+        self.lines("topic", "create", *(f"logs/empty{number}" for number in range(64)))  # so that each read is small
+        self.append("logs/a", *(os.urandom(50).hex() for _ in range(60000)), "last")
+        self.lines("compress")
+        self.lines("umount", "mnt")
+        pack, = (path for path in self.log.glob("segment-*") if path.read_bytes()[16] & 32)
+        with open(pack, "r+b") as file:
+            file.seek(2500000)
+            file.write(b"damage")
+        for options, code, output in ([], 65, ""), (["--skip-damage"], 0, "last\n"):
+            cat, grep = self.walrus("cat", *options, "logs/a"), self.walrus("grep", "--merge", "-h", *options, "last")
+            self.assertEqual((grep.returncode, grep.stdout), (code, output))
+            self.assertIn(cat.stderr.splitlines()[0].split(": ")[-1], grep.stderr)
 
     def test_results_come_before_a_failure(self):
         self.append("web", *(f"line {number}" for number in range(10)), "victim", "last")
