@@ -53,6 +53,16 @@ static uint8_t *put_result(uint8_t *at, struct walrus_slice metadata, struct wal
     return at + metadata.length + payload.length;
 }
 
+/* Each line of the text becomes a result. */
+static uint8_t *put_lines(uint8_t *at, struct walrus_slice text)
+{
+    struct splitter splitter = splitter_of(text.data, text.length, '\n');
+    const char *line = splitter.at;
+    for (const char *end; (end = splitter_next(&splitter)) != nullptr; line = end + 1)
+        at = put_result(at, NO_METADATA, (struct walrus_slice){line, (size_t)(end - line)});
+    return put_result(at, NO_METADATA, (struct walrus_slice){line, (size_t)(splitter.end - line)});
+}
+
 bool walrus_letter_next_result(struct walrus_slice *rest, struct walrus_result *result)
 {
     const uint8_t *at = rest->data;
@@ -82,6 +92,7 @@ struct finishing {
     struct walrus_topic *source;
     const struct walrus_result *results;
     size_t result_count;
+    bool has_lines; /* the results for the first target are text */
     struct target *targets;
     size_t target_count, target_room;
     struct walrus_batch_entry *entries;
@@ -115,13 +126,17 @@ static struct job_results call_of(const struct finishing *finishing, struct walr
                                   const struct walrus_run *runs, size_t run_count)
 {
     const struct walrus_slice *metadata = finishing->has_metadata ? finishing->metadata : NULL;
-    return (struct job_results){cursor, runs, run_count, finishing->entries, metadata, finishing->entry_count};
+    struct job_results call = {cursor, runs, run_count, finishing->entries, metadata, finishing->entry_count};
+    /* A letter is one entry, whatever newlines it has. */
+    call.has_lines = finishing->has_lines && finishing->entry_count > 0 && !finishing->targets->letter;
+    return call;
 }
 
 /* All results for the target travel as one entry, so that they arrive as one batch. */
 static enum walrus_code add_letter(struct finishing *finishing, struct target *target, struct walrus_error *error)
 {
     const struct walrus_result *end = finishing->results + finishing->result_count;
+    const bool is_text = finishing->has_lines && target == finishing->targets;
     uint64_t bytes = 0;
     for (const struct walrus_result *result = finishing->results; result < end; result++) {
         if (!names_target(result, target))
@@ -130,6 +145,8 @@ static enum walrus_code add_letter(struct finishing *finishing, struct target *t
         if (result->metadata.length + METADATA_PRODUCER_BYTES > WALRUS_METADATA_BUFFER_BYTES)
             return error_set(error, WALRUS_E_TOO_LARGE, EMSGSIZE, "a result's metadata is too large for another shard");
         bytes += RESULT_HEAD_BYTES + result->metadata.length + result->payload.length;
+        if (is_text) /* each newline gives way to the head of the next line */
+            bytes += (RESULT_HEAD_BYTES - 1) * count_delimiters(result->payload.data, result->payload.length, '\n');
     }
     if (bytes + RESULTS_ENVELOPE_BYTES > WALRUS_ENTRY_MAX)
         return error_set(error, WALRUS_E_TOO_LARGE, EFBIG, "the results for another shard are over the limit of 1 GiB");
@@ -140,8 +157,10 @@ static enum walrus_code add_letter(struct finishing *finishing, struct target *t
     uint8_t *at = target->letter + envelope_bytes;
     for (const struct walrus_result *result = finishing->results; result < end; result++) {
         if (names_target(result, target))
-            at = put_result(at, metadata_without_mark(result->metadata), result->payload);
+            at = is_text ? put_lines(at, result->payload)
+                         : put_result(at, metadata_without_mark(result->metadata), result->payload);
     }
+    MUST(at == target->letter + envelope_bytes + bytes);
     add_entry(finishing, target->topic, (struct walrus_slice){target->letter + envelope_bytes, (size_t)bytes},
               (struct walrus_slice){target->letter, envelope_bytes});
     return WALRUS_OK;
@@ -395,11 +414,10 @@ enum walrus_code walrus_cursor_finish_complete(struct walrus_cursor *cursor, str
     return complete_started(started, error);
 }
 
-/* A replica would have to cut the text for other shards. */
 static enum walrus_code check_lines(const struct walrus_log *log, const struct walrus_result *results, size_t count,
                                     struct walrus_error *error)
 {
-    bool is_valid = !log->is_replica && count > 0 && results->topic;
+    bool is_valid = log_has_level(log, 9) && count > 0 && results->topic;
     size_t line_count = count;
     for (const struct walrus_result *result = results; is_valid && result < results + count; result++) {
         if (!names_target(result, &(struct target){.name = results->topic}))
@@ -419,7 +437,7 @@ static enum walrus_code finish(struct walrus_cursor *cursor, const struct walrus
                                const struct walrus_result *results, size_t result_count, bool has_lines,
                                struct walrus_error *error)
 {
-    struct finishing finishing = {cursor->shared->topic, results, result_count};
+    struct finishing finishing = {cursor->shared->topic, results, result_count, has_lines};
     struct walrus_log *log = finishing.source->log;
     uint64_t bytes = 0;
     struct walrus_error own;
@@ -438,7 +456,6 @@ static enum walrus_code finish(struct walrus_cursor *cursor, const struct walrus
 
     code = list_entries(&finishing, &own);
     struct job_results call = call_of(&finishing, cursor, runs, run_count);
-    call.has_lines = has_lines;
     if (code == WALRUS_OK)
         code = commit_with_room(&finishing, &call, bytes, &own);
     end_finishing(&finishing);

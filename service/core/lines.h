@@ -18,7 +18,7 @@ constexpr size_t LINES_BYTES_MIN = 1024;
 /* Starts and completes the batch. Its flags may have WALRUS_LINES, which then works as in the call above. */
 [[nodiscard]] enum walrus_code service_batch_append(struct service_batch *batch, struct walrus_error *error);
 
-/* As walrus_read_lines(). Over the network and on a cluster, nothing is joined. */
+/* As walrus_read_lines(). Over the network, nothing is joined. */
 enum walrus_code service_read_lines(struct service_topic *topic, struct walrus_position *position,
                                     const struct walrus_read_limits *limits, struct walrus_entries *entries,
                                     struct walrus_error *error);

@@ -5,6 +5,8 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include <walrus/walrus_lines.h>
+
 #include "service/base/failure.h"
 #include "service/base/wire.h"
 
@@ -168,6 +170,12 @@ enum walrus_code result_list_outline(const struct mutation *finish, struct resul
                                      struct walrus_error *error)
 {
     return get_list(finish, false, list, error);
+}
+
+size_t result_list_count_entries(const struct result_list *list, const struct walrus_result *result)
+{
+    const bool is_text = list->has_text && result->topic == list->results->topic;
+    return 1 + (is_text ? count_delimiters(result->payload.data, result->payload.length, '\n') : 0);
 }
 
 void result_list_free(struct result_list *list)

@@ -15,7 +15,7 @@
 #define RESULT_RUNS_MAX (1U << 20) /* a run takes eight times as many bytes in memory as in the list */
 #define RESULTS_MAX (1U << 20)     /* as in a write to a mount. Before cluster level 6, WALRUS_BATCH_ENTRIES_MAX */
 
-/* As the metadata of the first result, this asks for walrus_cursor_finish_lines(). Only a local log can do that. */
+/* As the metadata of the first result, this asks for walrus_cursor_finish_lines(). A cluster needs level 9. */
 extern const struct walrus_slice results_are_text;
 
 void result_list_put(struct buffer *to, const struct walrus_run *runs, size_t run_count,
@@ -39,6 +39,9 @@ enum walrus_code result_list_get(const struct mutation *finish, struct result_li
 /* The same, but `results` stays NULL. For short results, that array is larger than the list itself. */
 enum walrus_code result_list_outline(const struct mutation *finish, struct result_list *list,
                                      struct walrus_error *error);
+
+/* The number of entries that one of the list's results becomes. */
+size_t result_list_count_entries(const struct result_list *list, const struct walrus_result *result);
 
 void result_list_free(struct result_list *list);
 

@@ -21,6 +21,13 @@ enum walrus_code service_barrier(struct service *service, enum barrier_reason re
     return service->backend->barrier(service, reason, error);
 }
 
+static enum walrus_code ask_backend(struct service *service, struct query *query, struct walrus_error *error)
+{
+    if (query->kind == QUERY_LINES && !service->joins_lines)
+        query->kind = QUERY_ENTRIES;
+    return service->backend->reads->query(service, query, error);
+}
+
 __attribute__((noinline)) enum walrus_code service_query_after(struct service *service, enum barrier_reason reason,
                                                                struct query *query, struct walrus_error *error)
 {
@@ -28,7 +35,7 @@ __attribute__((noinline)) enum walrus_code service_query_after(struct service *s
     enum walrus_code code = service_barrier(service, reason, error);
     query->freshness = reason;
     if (code == WALRUS_OK)
-        code = service->backend->reads->query(service, query, error);
+        code = ask_backend(service, query, error);
     query->freshness = asked;
     return code;
 }
@@ -45,10 +52,8 @@ static enum barrier_reason barrier_for(const struct query *query, enum read_mode
 enum walrus_code service_query(struct service *service, struct query *query, enum read_mode mode,
                                struct walrus_error *error)
 {
-    if (query->kind == QUERY_LINES && !service->joins_lines)
-        query->kind = QUERY_ENTRIES;
     if (!service_lookups_wait(service))
-        return service->backend->reads->query(service, query, error);
+        return ask_backend(service, query, error);
     query->may_block = mode != READ_NO_WAIT;
     return service_query_after(service, barrier_for(query, mode), query, error);
 }

@@ -85,7 +85,7 @@ static bool awaits_output(const struct intake *intake, enum walrus_code code, ui
     return monotonic_ms() < *until_ms && out_idle(&std_out, OUTPUT_POLL_MS);
 }
 
-/* A cluster node refuses text, and stores nothing. Returns true to try again. */
+/* A cluster below level 9 refuses text, and stores nothing. Returns true to try again. */
 static bool gives_up_text(struct output_topic *output, enum walrus_code code)
 {
     return code == WALRUS_E_INVALID && output->result_count > 0 && output->more_lines > 0 &&

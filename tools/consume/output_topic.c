@@ -32,8 +32,7 @@ enum walrus_code output_topic_open(struct output_topic *output, struct service *
     output->last_index = topic_set_any(set);
     code = topic_set_learn(set, output->last_index, error);
     output->delimiter = set->framing == WALRUS_FRAMING_NUL ? '\0' : '\n';
-    output->may_have_text =
-        set->framing == WALRUS_FRAMING_LINE && !set->found.is_directory && !service_lookups_wait(log);
+    output->may_have_text = set->framing == WALRUS_FRAMING_LINE && !set->found.is_directory;
     return code;
 }
 

@@ -26,8 +26,8 @@
 /*
  * With a cursor's read or take, the flag lets the lines of a run stay together as one item, which is text as above. The
  * item has the sequence and offset of its first line, so the next item tells how many it has. The last item is a single
- * entry, and so is each one before an entry with metadata. The limits count entries as usual. A replica and an ordered
- * group join nothing.
+ * entry, and so is each one before an entry with metadata. The limits count entries as usual. An ordered group joins
+ * nothing, and neither does a replica below level 9.
  *
  * This is walrus_read_entries() with such items.
  */
@@ -55,7 +55,7 @@ static inline uint64_t count_entries(const struct walrus_entries *entries)
 
 /*
  * As walrus_cursor_finish(), but the results for the topic of the first one are text as with WALRUS_LINES, and have no
- * metadata. A replica refuses it with WALRUS_E_INVALID.
+ * metadata. A replica below level 9 refuses it with WALRUS_E_INVALID.
  */
 enum walrus_code walrus_cursor_finish_lines(struct walrus_cursor *cursor, const struct walrus_run *runs,
                                             size_t run_count, const struct walrus_result *results, size_t result_count,

@@ -62,9 +62,9 @@ static enum walrus_code read_completely(struct group_cursor *cursor, const struc
 {
     struct walrus_topic *topic = cursor->topic;
     struct walrus_position *position = &run->after;
-    if (run->may_join && !topic->log->is_replica && !cursor_is_ordered(cursor))
-        return topic_read_lines(topic, position, limits, entries, error);
-    enum walrus_code code = topic_read_entries(topic, position, limits, entries, error);
+    /* Replicas may have different runs. That changes the items, but never the entries that the limits allow. */
+    const bool joins = run->may_join && log_has_level(topic->log, 9) && !cursor_is_ordered(cursor);
+    enum walrus_code code = (joins ? topic_read_lines : topic_read_entries)(topic, position, limits, entries, error);
     if (!topic->log->is_replica || code != WALRUS_OK || entries->count == 0 ||
         !read_limits_allow(limits, topic->delimiter_bytes, entries, 0) || entries_have_most_metadata(entries, limits))
         return code;

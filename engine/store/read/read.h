@@ -132,15 +132,16 @@ static inline bool read_limits_allow(const struct walrus_read_limits *limits, ui
 {
     if (entries->count == 0)
         return true;
-    if (entries->count >= read_limits_entries(limits))
-        return false;
-    /* Payload so far: the entries are consecutive, so their offsets tell. */
+    /* The entries are consecutive, so their sequences and offsets tell how much they are, also if lines are joined. */
     const struct walrus_entry *first = &entries->items[0];
     const struct walrus_entry *last = &entries->items[entries->count - 1];
+    const uint64_t count = last->sequence + 1 - first->sequence;
+    if (count >= read_limits_entries(limits))
+        return false;
     uint64_t used = last->offset - first->offset + last->length;
     if (limits->count_delimiters)
         return used + delimiter_bytes + length + delimiter_bytes <= limits->max_bytes;
-    return used - (entries->count - 1) * (uint64_t)delimiter_bytes + length <= limits->max_bytes;
+    return used - (count - 1) * delimiter_bytes + length <= limits->max_bytes;
 }
 
 #endif

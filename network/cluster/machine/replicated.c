@@ -169,7 +169,7 @@ static enum walrus_code check_room_for_results(struct service *service, const st
         size_t count = 0;
         uint64_t bytes = 0;
         for (const struct walrus_result *result = list.results; result < list.results + list.result_count; result++) {
-            count += result->topic == list.topics[t];
+            count += result->topic == list.topics[t] ? result_list_count_entries(&list, result) : 0;
             bytes += result->topic == list.topics[t] ? result->payload.length + result->metadata.length : 0;
         }
         if (walrus_topic_open(service->log, list.topics[t], 0, NULL, &topic, NULL) == WALRUS_OK)
@@ -183,9 +183,12 @@ static enum walrus_code check_room_for_results(struct service *service, const st
 static uint64_t count_results(const struct mutation *finish)
 {
     struct result_list list;
-    (void)result_list_get(finish, &list, NULL);
+    uint64_t count = 0;
+    const bool is_valid = result_list_get(finish, &list, NULL) == WALRUS_OK;
+    for (size_t i = 0; is_valid && i < list.result_count; i++)
+        count += result_list_count_entries(&list, &list.results[i]);
     result_list_free(&list);
-    return list.result_count;
+    return count;
 }
 
 /* Quotas depend on this node's blocks and disk, so the node that is asked decides. */
@@ -337,6 +340,7 @@ enum walrus_code replicated_create(const struct replicated_config *config, struc
         free(replicated);
         return code;
     }
+    (*service)->joins_lines = true;
     local_set_directory(*service, config->options.data_dir);
     return WALRUS_OK;
 }

@@ -243,6 +243,7 @@ enum walrus_code router_open(const struct router_config *config, struct service 
         free(made);
         return code;
     }
+    made->service->joins_lines = !config->is_remote; /* the route to another node's shard drops the wish again */
     routes_init(made);
     /* A socket without a peer reports a hang-up only after shutdown(), as service_connection_fd() promises. */
     made->face.fd = config->is_remote ? socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0) : -1;

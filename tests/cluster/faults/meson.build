@@ -28,6 +28,7 @@ foreach each : [
   ['surroundings.py', 'looking', ['Looking'], 'programs'],
   ['surroundings.py', 'space', ['Space'], 'programs'],
   ['totals.py', 'totals', [], 'plain'],
+  ['joined_lines.py', 'joined lines', [], 'plain'],
   ['full_node.py', 'full node', [], 'plain'],
   ['surroundings.py', 'outages', ['Outages'], 'plain'],
   ['surroundings.py', 'clocks', ['Clocks'], 'plain'],

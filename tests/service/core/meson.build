@@ -4,6 +4,9 @@ foreach name : ['fields', 'gate', 'invariant', 'mutation_codec', 'queue_conditio
 endforeach
 test('service replicas', executable('test_replicas', 'test_replicas.c', 'replica.c', include_directories: test_includes,
   link_args: '-Wl,--wrap=clock_gettime', dependencies: [service_dep, cmocka]), suite: 'unit', timeout: 240)
+test('service joined replicas', executable('test_joined_replicas', 'test_joined_replicas.c', 'replica.c',
+  include_directories: test_includes, link_args: '-Wl,--wrap=clock_gettime', dependencies: [service_dep, cmocka]),
+  suite: 'unit', timeout: 120)
 test('service rules', executable('test_rules', 'test_rules.c', include_directories: test_includes,
   c_args: have_cluster ? ['-DTEST_SHARDS'] : [], dependencies: [service_dep, cmocka]), suite: 'unit', timeout: 120)
 
