@@ -10,6 +10,7 @@
 
 #include "service/base/clock.h"
 #include "service/base/invariant.h"
+#include "service/base/spare.h"
 #include "service/base/wire.h"
 #include "service/core/backend.h"
 
@@ -288,7 +289,7 @@ static enum walrus_code append(const struct mutation *copy, struct walrus_topic 
     const bool is_logged = (copy->flags & COPY_HAS_LOGGED_TIMES) != 0;
     const size_t fields_bytes = is_logged ? count * LOGGED_FIELD_BYTES : 0;
     struct walrus_slice *slices =
-        malloc(count * (2 * sizeof *slices + sizeof(uint64_t)) + fields_bytes + (is_packed ? size : 0));
+        spare_allocate(count * (2 * sizeof *slices + sizeof(uint64_t)) + fields_bytes + (is_packed ? size : 0));
     ZSTD_DCtx *unpacker = is_packed ? ZSTD_createDCtx() : NULL;
     enum walrus_code code;
     if (slices == NULL || (is_packed && unpacker == NULL)) {
@@ -308,7 +309,7 @@ static enum walrus_code append(const struct mutation *copy, struct walrus_topic 
         *stored = copies.stored;
     }
     ZSTD_freeDCtx(unpacker);
-    free(slices);
+    spare_free(slices);
     return code;
 }
 
