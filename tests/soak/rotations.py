@@ -434,12 +434,12 @@ def run_campaign(arguments):
 
 
 def open_fuse_to_all():
-    """Without udev, /dev/fuse belongs to root. The campaign then gets a device of its own, in its own mount namespace."""
-    if os.stat("/dev/fuse").st_mode & stat.S_IWOTH or ctypes.CDLL(None).unshare(CLONE_NEWNS) != 0:
+    """Prepares a mount namespace of the campaign's own, if the system does not let users mount."""
+    if os.stat("/dev/fuse").st_mode & stat.S_IWOTH and os.path.exists("/etc/mtab"):
         return
-    with tempfile.TemporaryDirectory() as folder:
-        run("sh", "-ec", """mount --make-rprivate /; mount -t tmpfs none "$0"; mknod -m 666 "$0/fuse" c 10 229
-            mount --bind "$0/fuse" /dev/fuse; umount "$0" """, folder)
+    if ctypes.CDLL(None).unshare(CLONE_NEWNS) == 0:
+        run("mount", "--make-rprivate", "/")
+        run("sh", pathlib.Path(__file__).parent / "../support/let_users_mount.sh")
 
 
 def become_nobody(work):

@@ -315,7 +315,9 @@ class SlowChild(Revived):
     def test_a_child_that_lacks_a_cpu(self):
         def run_behind_the_other():
             os.nice(19)
-            spin(end - time.monotonic(), time.monotonic)
+            # In a test that runs with `nice`, it gets half of the CPU, and must not work for longer than a child does.
+            while time.monotonic() < end and time.process_time() < 0.04:
+                pass
             os.closerange(3, 1024)  # on a busy machine, it would need many more seconds for an exec
         self.addCleanup(os.sched_setaffinity, 0, cpus := os.sched_getaffinity(0))
         os.sched_setaffinity(0, [min(cpus)])

@@ -49,7 +49,7 @@ grep -q '^ExecStart=.* -o guard[, ]' "$SYSTEMD_UNIT" || fail "the unit has no gu
 # Another user cannot make a directory immutable, and takes the write permissions away. The private namespace has a
 # /dev/fuse that this user may open.
 chmod 755 "$WORK"
-mkdir "$WORK/bin" "$WORK/theirs" "$WORK/dev"
+mkdir "$WORK/bin" "$WORK/theirs"
 cp "$WALRUSFS" "$WALRUS" "$WORK/bin"
 chown 65534:65534 "$WORK/theirs"
 # Its copies of other tests' mounts would keep their daemons running.
@@ -58,16 +58,7 @@ holder=$!
 is_private() { [ "$(readlink "/proc/$holder/ns/mnt")" != "$(readlink /proc/self/ns/mnt)" ] && grep -qx sleep "/proc/$holder/comm"; }
 eventually is_private
 inside=(nsenter "--mount=/proc/$holder/ns/mnt")
-if ! { "${inside[@]}" mount -t tmpfs none "$WORK/dev" && "${inside[@]}" mknod -m 666 "$WORK/dev/fuse" c 10 229 &&
-    "${inside[@]}" mount --bind "$WORK/dev/fuse" /dev/fuse; }; then
-    skip "cannot prepare a mount namespace"
-fi
-# fusermount3 needs /etc/mtab to unmount for a user, and a system that has never booted lacks it.
-if [ ! -e /etc/mtab ]; then
-    # shellcheck disable=SC2016  # the inner shell expands it
-    "${inside[@]}" sh -ec 'cd "$0"; cp -a /etc etc; ln -sf /proc/self/mounts etc/mtab; mount --bind etc /etc' "$WORK/dev" ||
-        fail "cannot provide /etc/mtab"
-fi
+"${inside[@]}" sh <"$(dirname "$0")/../../support/let_users_mount.sh" || skip "cannot prepare a mount namespace"
 user=("${inside[@]}" setpriv --reuid 65534 --regid 65534 --clear-groups)
 chown 65534 "$MNT"
 chmod 775 "$MNT"
