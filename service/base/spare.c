@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #define LEAST_BYTES ((size_t)64 << 10)
-#define MOST_BYTES ((size_t)2 << 20)
+#define MOST_BYTES ((size_t)3 << 20) /* enough for the frames of the largest read */
 
 static void *_Atomic spare;
 

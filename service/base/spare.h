@@ -1,8 +1,8 @@
 /*
- * spare.h - keeps one large block of malloc() for the next request with many entries. Thread-safe.
+ * spare.h - keeps one large block of malloc() for the next request with many entries or frames. Thread-safe.
  *
- * The daemon has large blocks go back to the kernel when they are freed. Faulting in the list of entries anew for each
- * request would then take longer than filling it.
+ * The daemon has large blocks go back to the kernel when they are freed. Faulting in such a list anew for each request
+ * would then take longer than filling it.
  */
 #ifndef WALRUS_SERVICE_SPARE_H
 #define WALRUS_SERVICE_SPARE_H

@@ -81,7 +81,7 @@ bool unpacker_unpack(struct unpacker *unpacker, const struct buffer *reply, stru
 {
     struct wire_reader list = {.at = reply->bytes, .left = reply->length};
     const struct buffer *text = &unpacked->text;
-    const uint64_t end_sequence = wire_number(&list);
+    unpacked->end_sequence = wire_number(&list);
     bool is_usable = !list.failed;
     while (is_usable && list.left > 0) {
         struct walrus_frame frame;
@@ -91,7 +91,7 @@ bool unpacker_unpack(struct unpacker *unpacker, const struct buffer *reply, stru
     /* Each entry ends with a delimiter, so equal counts prove that none contains another. */
     if (is_usable && text->length > 0)
         is_usable = count_delimiters(text->bytes, text->length, delimiter_of(unpacked)) ==
-                    end_sequence - unpacked->mark_sequence;
+                    unpacked->end_sequence - unpacked->mark_sequence;
     if (!is_usable)
         unpacker_take_back(unpacker, unpacked);
     return is_usable;
@@ -102,6 +102,11 @@ struct walrus_position unpacked_position(struct unpacked *unpacked, uint64_t end
     const char *text = unpacked->text.chars;
     const char delimiter = delimiter_of(unpacked);
     const size_t place = end - unpacked->offset;
+    const bool is_end_nearer = place > unpacked->mark && unpacked->text.length - place < place - unpacked->mark;
+    if (is_end_nearer) {
+        unpacked->mark = unpacked->text.length;
+        unpacked->mark_sequence = unpacked->end_sequence;
+    }
     if (place >= unpacked->mark)
         unpacked->mark_sequence += count_delimiters(text + unpacked->mark, place - unpacked->mark, delimiter);
     else

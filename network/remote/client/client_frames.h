@@ -15,7 +15,8 @@ struct unpacker;
 /* Whole entries, each of which ends at the next delimiter. Zeroed, it has none. */
 struct unpacked {
     struct buffer text;
-    uint64_t offset; /* of the text in the stream */
+    uint64_t offset;       /* of the text in the stream */
+    uint64_t end_sequence; /* of the entry after the text */
     /* A place in the text, and the sequence of the entry that has it. The next search starts there. */
     size_t mark;
     uint64_t mark_sequence;

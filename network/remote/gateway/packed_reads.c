@@ -7,6 +7,7 @@
 #include <zstd.h>
 
 #include "network/remote/protocol/protocol.h"
+#include "service/base/spare.h"
 #include "service/core/frames.h"
 
 /* Fewer bytes are not worth the client's second round trip. */
@@ -51,7 +52,7 @@ bool packed_put_frames(struct service_topic *topic, uint64_t start, uint64_t cou
         return false;
     /* A frame may stick out at each end, and one more follows. */
     const size_t size = count + 3 * FRAMES_BYTES;
-    uint8_t *room = malloc(size);
+    uint8_t *room = spare_allocate(size);
     struct wire_reader list = {.at = room};
     struct chosen_frames chosen;
     const bool is_packed = room != nullptr &&
@@ -61,7 +62,7 @@ bool packed_put_frames(struct service_topic *topic, uint64_t start, uint64_t cou
         wire_put_number(to, chosen.after.sequence);
         buffer_append(to, chosen.first, (size_t)(chosen.end - chosen.first));
     }
-    free(room);
+    spare_free(room);
     return is_packed;
 }
 

@@ -37,6 +37,9 @@ test('remote late close', python, args: [files('test_late_close.py'), 'LateClose
 test('remote conformance', executable('test_conformance', 'test_conformance.c', link_with: conformance,
   include_directories: test_includes, dependencies: [service_dep, cmocka]), suite: ['unit', 'threads'], timeout: 120)
 
+test('remote frames', executable('test_client_frames', 'test_frames.c', include_directories: test_includes,
+  dependencies: [service_dep, cmocka]), suite: ['unit', 'threads'])
+
 test('full disk', python, args: files('test_full_disk.py'), env: client_environment,
   depends: [walrusfs, walrus_tool] + node_libraries, suite: ['programs', 'threads', 'long'], timeout: 200)
 
