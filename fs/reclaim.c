@@ -58,32 +58,41 @@ static void give_back(struct reclaim *reclaim)
 #endif
 }
 
-/* False: it is time to stop. Nobody else posts meanwhile, since nothing listens. */
+/* True: `wake` was posted before the round was over. */
 static bool wait_a_round(struct reclaim *reclaim)
 {
     /* Not sem_clockwait(), which ThreadSanitizer does not know. */
     const struct timespec until = timespec_of(realtime_ns() + ROUND_SECONDS * UINT64_C(1000000000));
-    while (!atomic_load(&reclaim->stopping) && sem_timedwait(&reclaim->wake, &until) != 0 && errno == EINTR) {
+    int status = -1;
+    while (!atomic_load(&reclaim->stopping) && (status = sem_timedwait(&reclaim->wake, &until)) != 0 && errno == EINTR) {
     }
-    return !atomic_load(&reclaim->stopping);
+    return status == 0;
 }
 
 static void *reclaim_main(void *argument)
 {
     struct reclaim *reclaim = argument;
+    bool is_noted = false;
     pthread_setname_np(pthread_self(), "walrus-reclaim");
-    for (;;) {
-        while (sem_wait(&reclaim->wake) != 0) {
+    while (!atomic_load(&reclaim->stopping)) {
+        while (!is_noted && sem_wait(&reclaim->wake) != 0) {
         }
-        if (!wait_a_round(reclaim)) {
-            return NULL;
+        (void)wait_a_round(reclaim); /* only a stop posts meanwhile, since nothing listens */
+        if (atomic_load(&reclaim->stopping)) {
+            break;
         }
         atomic_store(&reclaim->listens, true);
         if (tail_hold_tick(reclaim->fs)) {
             reclaim_note(reclaim);
         }
         give_back(reclaim);
+        /* The log keeps decoded packs until a whole round has passed without a reader. */
+        is_noted = wait_a_round(reclaim);
+        if (!is_noted && !atomic_load(&reclaim->stopping)) {
+            give_back(reclaim);
+        }
     }
+    return NULL;
 }
 
 void reclaim_start(struct reclaim *reclaim, struct fs *fs)

@@ -4,7 +4,7 @@
  * What was needed once is kept for the next time: workers (and what malloc caches for each), the buffers of requests,
  * the log's staging areas, notes on processes and topics that are gone, free pages in the middle of the heap. Together
  * they are many times what a mount at rest needs, and they fill slowly for hours. So a thread lets go of all that is
- * unused, every two seconds while requests come and once after the last; then it sleeps. The rings see to their own
+ * unused, every two seconds while requests come and twice after the last; then it sleeps. The rings see to their own
  * memory (uring_queue.c).
  */
 #ifndef WALRUSFS_RECLAIM_H

@@ -257,6 +257,7 @@ enum walrus_code walrus_log_info(struct walrus_log *log, struct walrus_log_info 
 void walrus_log_release_memory(struct walrus_log *log)
 {
     log_free_spare_buffers(log);
+    frame_cache_free_if_idle(&log->frames);
 }
 
 enum walrus_code walrus_log_configure(struct walrus_log *log, const struct walrus_sync_policy *sync,

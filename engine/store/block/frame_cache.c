@@ -73,15 +73,20 @@ static void move_locked(struct frame_cache *cache, struct cached_part *part, str
     enlist_locked(cache, part, list);
 }
 
+static void evict_locked(struct frame_cache *cache, struct part_list *list, struct cached_part *part)
+{
+    unlist_locked(list, part);
+    HASH_DELETE(hh, cache->by_key, part);
+    release_locked(cache, part);
+}
+
 /* Returns false if the list is empty. */
 static bool evict_oldest_locked(struct frame_cache *cache, struct part_list *list)
 {
     struct cached_part *part = list->parts;
     if (!part || !cache->by_key)
         return false;
-    unlist_locked(list, part);
-    HASH_DELETE(hh, cache->by_key, part);
-    release_locked(cache, part);
+    evict_locked(cache, list, part);
     return true;
 }
 
@@ -109,6 +114,21 @@ static void destroy_decoder(struct frame_decoder *decoder)
     free(decoder);
 }
 
+static void free_spares_locked(struct frame_cache *cache)
+{
+    while (cache->spares) {
+        struct cached_part *part = cache->spares;
+        cache->spares = part->next;
+        free(part);
+    }
+    cache->spare_count = 0;
+    while (cache->idle_decoders) {
+        struct frame_decoder *decoder = cache->idle_decoders;
+        cache->idle_decoders = decoder->next_idle;
+        destroy_decoder(decoder);
+    }
+}
+
 void frame_cache_fini(struct frame_cache *cache)
 {
     frame_ahead_fini(&cache->ahead);
@@ -116,16 +136,7 @@ void frame_cache_fini(struct frame_cache *cache)
         free(cache->job_parts[i]);
     while (evict_oldest_locked(cache, &cache->unfinished) || evict_oldest_locked(cache, &cache->others))
         continue;
-    while (cache->spares) {
-        struct cached_part *part = cache->spares;
-        cache->spares = part->next;
-        free(part);
-    }
-    while (cache->idle_decoders) {
-        struct frame_decoder *decoder = cache->idle_decoders;
-        cache->idle_decoders = decoder->next_idle;
-        destroy_decoder(decoder);
-    }
+    free_spares_locked(cache);
     pthread_cond_destroy(&cache->decoder_returned);
     pthread_mutex_destroy(&cache->lock);
 }
@@ -197,9 +208,46 @@ static void collect_jobs_locked(struct frame_cache *cache)
     }
 }
 
+static bool is_frame(const struct frame_key *key)
+{
+    return key->part != FRAME_KEY_INDEX && key->part != FRAME_KEY_PIECES;
+}
+
+/* The other parts are small, and the checksums of a long entry take long to get again. */
+static void evict_frames_locked(struct frame_cache *cache, struct part_list *list)
+{
+    struct cached_part *part;
+    struct cached_part *next;
+    DL_FOREACH_SAFE(list->parts, part, next)
+    {
+        if (cache->by_key && is_frame(&part->key))
+            evict_locked(cache, list, part);
+    }
+}
+
+void frame_cache_free_if_idle(struct frame_cache *cache)
+{
+    pthread_mutex_lock(&cache->lock);
+    if (!cache->is_in_use) {
+        collect_jobs_locked(cache);
+        evict_frames_locked(cache, &cache->unfinished);
+        evict_frames_locked(cache, &cache->others);
+        free_spares_locked(cache);
+        for (size_t i = 0; i < FRAME_AHEAD_JOBS; i++) {
+            if (!cache->job_parts[i]) {
+                free(cache->ahead.jobs[i].stored);
+                cache->ahead.jobs[i].stored = nullptr;
+            }
+        }
+    }
+    cache->is_in_use = false;
+    pthread_mutex_unlock(&cache->lock);
+}
+
 struct cached_part *frame_cache_find(struct frame_cache *cache, const struct frame_key *key)
 {
     pthread_mutex_lock(&cache->lock);
+    cache->is_in_use |= is_frame(key);
     struct cached_part *part = find_locked(cache, key);
     if (!part) {
         collect_jobs_locked(cache);

@@ -66,10 +66,14 @@ struct frame_cache {
     unsigned spare_count;
     struct frame_decoder *idle_decoders;
     unsigned busy_decoders;
+    bool is_in_use; /* a reader has looked for a frame since the last frame_cache_free_if_idle() */
 };
 
 void frame_cache_init(struct frame_cache *cache);
 void frame_cache_fini(struct frame_cache *cache);
+
+/* Frees the frames and the memory for decoding, unless a reader has looked for a frame since the last call. */
+void frame_cache_free_if_idle(struct frame_cache *cache);
 
 /* Returns the part with a reference, or NULL. */
 struct cached_part *frame_cache_find(struct frame_cache *cache, const struct frame_key *key);

@@ -402,6 +402,20 @@ class Local(MountTest):
         if not re.search("lib[at]san", (daemon / "maps").read_text()):
             self.assertLess(page_faults() - before, 2500)  # the entries fill 5,000 pages
 
+    def test_an_idle_daemon_frees_what_it_has_decoded(self):
+        def own_kib():
+            return int(re.findall(r"RssAnon:\s*(\d+)", (daemon / "status").read_text())[0])
+        self.start(text := lines(200000))
+        self.assertEqual(self.walrus(*self.log_flags(), "compress", "t").returncode, 0)
+        self.restart()
+        daemon = pathlib.Path(f"/proc/{self.daemon()}")
+        before = own_kib()
+        for turn in range(2):
+            self.same((self.mnt / "t").read_bytes(), text)
+            self.same(self.cat("cat", name=self.group(f"g{turn}"))[0], text)
+            if not re.search("lib[at]san", (daemon / "maps").read_text()):
+                wait_until(lambda: own_kib() < before + 4096, "the daemon frees its frames")
+
     def test_cats_share_a_group(self):
         self.start(lines(30000))
         children = [self.spawn("sh", "-c", f"exec cat mnt/.drain/t >out{number}") for number in range(3)]
@@ -552,6 +566,7 @@ class Remote(revive_remote.RemoteMount, Local):
     test_cat_drains_a_full_disk = test_a_kill_of_the_daemon_skips_nothing_at_least_once = None
     test_other_readers_take_only_what_they_need = test_a_file_that_holds_entries_gives_a_cat_one = None
     test_a_kill_of_the_daemon_loses_at_most_256_kib = test_batches_need_no_new_memory = None
+    test_an_idle_daemon_frees_what_it_has_decoded = None
 
     def log_flags(self):
         return ["-D", self.url, "--credential", "credential"]
