@@ -72,7 +72,11 @@ bool frame_job_try(struct frame_job *job, struct frame_coder *coder)
     enum frame_job_state expected = FRAME_JOB_ASKED;
     if (!atomic_compare_exchange_strong(&job->state, &expected, FRAME_JOB_DECODING))
         return false;
-    job->result = frame_decode_stream(coder, &job->origin, &job->frame, job->stored, job->stream, job->capacity);
+    size_t wrong_byte;
+    if (job->is_stream)
+        job->result = frame_decode_stream(coder, &job->origin, &job->frame, job->stored, job->decoded, job->capacity);
+    else
+        job->result = frame_decode(coder, &job->origin, &job->frame, job->stored, job->decoded, &wrong_byte);
     atomic_store(&job->state, FRAME_JOB_DONE);
     return true;
 }

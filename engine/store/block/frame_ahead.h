@@ -1,5 +1,5 @@
 /*
- * frame_ahead.h - a thread that decodes the streams which a sequential reader needs next.
+ * frame_ahead.h - a thread that decodes the frames which a sequential reader needs next.
  *
  * No reader ever waits for this thread, so it does no harm if the scheduler starves it or a fork loses it. The thread
  * takes no lock, does no I/O and holds no block: a reader brings the stored bytes and the memory for the result. A job
@@ -23,7 +23,7 @@
  */
 enum frame_job_state { FRAME_JOB_IDLE, FRAME_JOB_ASKED, FRAME_JOB_DECODING, FRAME_JOB_DONE };
 
-/* One call of frame_decode_stream(). */
+/* One call of frame_decode_stream() or frame_decode(). */
 struct frame_job {
     _Atomic enum frame_job_state state;
     _Atomic uint64_t turn; /* the lowest is decoded first */
@@ -31,7 +31,8 @@ struct frame_job {
     struct frame_origin origin;
     struct pack_frame frame;
     uint8_t *stored; /* FRAME_STORED_MAX bytes, or NULL before the first use */
-    struct frame_stream *stream;
+    bool is_stream;
+    void *decoded; /* a struct frame_stream, or the records */
     size_t capacity;
     int result;
 };
@@ -54,7 +55,7 @@ struct frame_ahead {
 };
 
 void frame_ahead_init(struct frame_ahead *ahead);
-/* Ends the thread. The streams of the jobs remain the caller's. */
+/* Ends the thread. What the jobs have decoded remains the caller's. */
 void frame_ahead_fini(struct frame_ahead *ahead);
 
 /*

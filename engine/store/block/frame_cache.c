@@ -191,14 +191,26 @@ static struct cached_part *accept_stream_locked(struct frame_cache *cache, struc
     return part;
 }
 
-/* Adds the streams that have been decoded ahead, and frees their jobs. */
+/* Returns NULL for a frame that is not sound. Its reader then decodes it again, and deals with the damage. */
+static struct cached_part *accept_records_locked(struct frame_cache *cache, struct cached_part *part, int verdict)
+{
+    if (verdict == FRAME_SOUND) {
+        atomic_fetch_add(&cache->decoded_frames, 1);
+        return part;
+    }
+    release_locked(cache, part);
+    return nullptr;
+}
+
+/* Adds the frames that have been decoded ahead, and frees their jobs. */
 static void collect_jobs_locked(struct frame_cache *cache)
 {
     for (size_t i = 0; i < FRAME_AHEAD_JOBS; i++) {
         struct frame_job *job = &cache->ahead.jobs[i];
         if (atomic_load(&job->state) != FRAME_JOB_DONE)
             continue;
-        struct cached_part *part = accept_stream_locked(cache, cache->job_parts[i], job->result);
+        struct cached_part *part = job->is_stream ? accept_stream_locked(cache, cache->job_parts[i], job->result)
+                                                  : accept_records_locked(cache, cache->job_parts[i], job->result);
         cache->job_parts[i] = NULL;
         atomic_store(&job->state, FRAME_JOB_IDLE);
         if (part) {
@@ -417,7 +429,7 @@ static struct frame_job *find_job_locked(struct frame_cache *cache, const struct
     return NULL;
 }
 
-/* Returns the number of a free job for the stream, -EEXIST or -EBUSY. */
+/* Returns the number of a free job for the frame, -EEXIST or -EBUSY. */
 static int choose_job_locked(struct frame_cache *cache, const struct frame_key *key)
 {
     collect_jobs_locked(cache);
@@ -433,7 +445,8 @@ static int choose_job_locked(struct frame_cache *cache, const struct frame_key *
 int frame_cache_reserve_job(struct frame_cache *cache, const struct frame_key *key, const struct frame_origin *origin,
                             const struct pack_frame *frame, struct frame_job **job)
 {
-    const size_t capacity = stream_capacity(frame);
+    const bool is_stream = (key->part & FRAME_KEY_STREAM) != 0;
+    const size_t capacity = is_stream ? stream_capacity(frame) : frame->plain_bytes;
     pthread_mutex_lock(&cache->lock);
     const int number = choose_job_locked(cache, key);
     struct cached_part *part = number >= 0 ? allocate_locked(cache, capacity) : NULL;
@@ -453,7 +466,8 @@ int frame_cache_reserve_job(struct frame_cache *cache, const struct frame_key *k
     }
     (*job)->origin = *origin;
     (*job)->frame = *frame;
-    (*job)->stream = cached_part_bytes(part);
+    (*job)->is_stream = is_stream;
+    (*job)->decoded = cached_part_bytes(part);
     (*job)->capacity = capacity;
     return 0;
 }
@@ -475,7 +489,7 @@ void frame_cache_catch_up(struct frame_cache *cache, const struct frame_key *key
     pthread_mutex_unlock(&cache->lock);
     if (!decoder)
         return;
-    /* The job may have passed to another stream meanwhile. Running it is then of use to that stream's reader. */
+    /* The job may have passed to another frame meanwhile. Running it is then of use to that frame's reader. */
     if (!frame_job_try(job, decoder->coder) && atomic_load(&job->state) == FRAME_JOB_DECODING)
         (void)frame_ahead_run_next(&cache->ahead, decoder->coder);
     frame_cache_give_decoder(cache, decoder);

@@ -102,8 +102,8 @@ struct cached_part *frame_cache_decode_stream(struct frame_cache *cache, struct 
 unsigned frame_cache_ahead_depth(struct frame_cache *cache, const struct frame_run *frame);
 
 /*
- * Reserves a job that decodes a stream ahead. The caller reads the frame into job->stored, and then calls
- * frame_ahead_ask() or frame_cache_cancel_job(). Returns 0, -EEXIST if the stream is decoded or queued already, -EBUSY
+ * Reserves a job that decodes a frame ahead. The caller reads the frame into job->stored, and then calls
+ * frame_ahead_ask() or frame_cache_cancel_job(). Returns 0, -EEXIST if the frame is decoded or queued already, -EBUSY
  * or -ENOMEM.
  */
 int frame_cache_reserve_job(struct frame_cache *cache, const struct frame_key *key, const struct frame_origin *origin,
@@ -111,8 +111,8 @@ int frame_cache_reserve_job(struct frame_cache *cache, const struct frame_key *k
 void frame_cache_cancel_job(struct frame_cache *cache, struct frame_job *job);
 
 /*
- * For a reader that needs the stream now: runs the stream's job, if it has one. If another thread is running that job,
- * the reader runs the next one instead. It never waits, so the stream may still be missing afterwards.
+ * For a reader that needs the frame now: runs the frame's job, if it has one. If another thread is running that job,
+ * the reader runs the next one instead. It never waits, so the frame may still be missing afterwards.
  */
 void frame_cache_catch_up(struct frame_cache *cache, const struct frame_key *key);
 

@@ -161,7 +161,7 @@ static int find_frame(struct pack_view *view, const struct pack_contents *conten
 {
     const struct frame_key key = key_of(view, name);
     *part = frame_cache_find(view->cache, &key);
-    if (!*part && (name & FRAME_KEY_STREAM)) {
+    if (!*part && (may_wait || (name & FRAME_KEY_STREAM))) {
         frame_cache_catch_up(view->cache, &key);
         *part = frame_cache_find(view->cache, &key);
     }
@@ -193,9 +193,9 @@ int pack_view_stream(struct pack_view *view, const struct pack_contents *content
 }
 
 bool pack_view_decode_ahead(struct pack_view *view, const struct pack_contents *contents, uint32_t number,
-                            bool may_wait)
+                            bool is_stream, bool may_wait)
 {
-    const struct frame_key key = key_of(view, number | FRAME_KEY_STREAM);
+    const struct frame_key key = key_of(view, is_stream ? number | FRAME_KEY_STREAM : number);
     const struct pack_frame *frame = &contents->frames[number];
     struct frame_job *job = NULL;
     int rc = frame_cache_reserve_job(view->cache, &key, &contents->origin, frame, &job);

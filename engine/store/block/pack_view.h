@@ -55,9 +55,10 @@ int pack_view_index(struct pack_view *view, bool may_wait, struct cached_part **
 int pack_view_stream(struct pack_view *view, const struct pack_contents *contents, uint32_t number, bool may_wait,
                      struct cached_part **part);
 
-/* Has another thread decode the stream of a frame, unless the cache has it. Returns false if it cannot. */
+/* Has another thread decode the stream or the records of a frame, unless the cache has them. Returns false if it
+ * cannot. */
 bool pack_view_decode_ahead(struct pack_view *view, const struct pack_contents *contents, uint32_t number,
-                            bool may_wait);
+                            bool is_stream, bool may_wait);
 
 /* Shortens a read of records at `place` so that it needs only one frame, unless that would cut a record. */
 size_t pack_view_clip(struct pack_view *view, uint64_t place, size_t size);

@@ -11,6 +11,7 @@
 #include "format/line_run.h"
 #include "store/block/block_scan.h"
 #include "store/block/pack_view.h"
+#include "store/read/read_packed.h"
 #include "store/state/log_state.h"
 #include "store/files/sabotage.h"
 #include "store/topic/eras.h"
@@ -539,6 +540,8 @@ static enum walrus_code read_entries(struct walrus_topic *topic, struct walrus_p
             position->hint_sequence = reading.sequence;
         }
     }
+    if (style == READ_JOINED_LINES && entries->count > 0 && reading.at.block && reading.offset > reading.at.block->first_offset)
+        read_packed_records_ahead(topic, reading.at.block, entries->items[0].offset, reading.offset);
     read_leave(topic, &reading.at);
     return code;
 }

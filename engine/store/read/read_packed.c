@@ -83,7 +83,10 @@ struct frames_ahead {
     uint64_t sequence; /* an entry of the block to continue in */
     uint32_t skipped;  /* frames to pass over from the start of that block */
     unsigned wanted;
+    bool are_streams; /* otherwise their records are wanted */
 };
+
+static constexpr unsigned RECORD_FRAMES_AHEAD = 2; /* what one batch of a consumer can span */
 
 /* Returns false if decoding ahead cannot go on after this pack. */
 static bool decode_ahead_in(struct pack_view *pack, struct frames_ahead *frames, bool may_wait)
@@ -94,7 +97,7 @@ static bool decode_ahead_in(struct pack_view *pack, struct frames_ahead *frames,
     const struct pack_contents *contents = cached_part_bytes(index);
     bool goes_on = contents->frame_count > 0;
     for (uint32_t i = frames->skipped; goes_on && i < contents->frame_count && frames->wanted > 0; i++) {
-        goes_on = pack_view_decode_ahead(pack, contents, i, may_wait);
+        goes_on = pack_view_decode_ahead(pack, contents, i, frames->are_streams, may_wait);
         frames->wanted--;
     }
     frames->skipped -= (uint32_t)min_u64(frames->skipped, contents->frame_count);
@@ -102,25 +105,46 @@ static bool decode_ahead_in(struct pack_view *pack, struct frames_ahead *frames,
     return goes_on;
 }
 
-/* The reader has reached the end of the frame with this number. */
-static void decode_ahead(const struct packed_read *read, const struct piece *piece, uint32_t number)
+/* `run` is what the reader has just read. The longer it has gone straight on, the more frames it gets. */
+static void decode_ahead(struct walrus_topic *topic, struct frame_run run, struct frames_ahead frames, bool may_wait)
 {
-    struct walrus_log *log = read->topic->log;
+    struct walrus_log *log = topic->log;
     if (log->io->no_threads || log->births != lock_file_births) /* a forked child gets no thread */
         return;
-    const struct frame_run run = {read->topic, read->offset - piece->end, read->offset};
-    /* The reader needs the very next frame at once, so it is too late to ask for that one. */
-    struct frames_ahead frames = {.sequence = piece->block->first_sequence + piece->frame->index,
-                                  .skipped = number + 2,
-                                  .wanted = frame_cache_ahead_depth(&log->frames, &run)};
+    frames.wanted = (unsigned)min_u64(frames.wanted, frame_cache_ahead_depth(&log->frames, &run));
     bool goes_on = true;
     while (goes_on && frames.wanted > 0 && frames.sequence != UINT64_MAX) {
         struct block *block = NULL;
-        if (!topic_find_block(read->topic, frames.sequence, &block, &frames.sequence))
+        if (!topic_find_block(topic, frames.sequence, &block, &frames.sequence))
             return;
-        goes_on = block->pack && decode_ahead_in(block->pack, &frames, read->may_wait);
-        topic_block_release(read->topic, block);
+        goes_on = block->pack && decode_ahead_in(block->pack, &frames, may_wait);
+        topic_block_release(topic, block);
     }
+}
+
+/* The reader has reached the end of the frame with this number. */
+static void decode_streams_ahead(const struct packed_read *read, const struct piece *piece, uint32_t number)
+{
+    /* The reader needs the very next frame at once, so it is too late to ask for that one. */
+    const struct frames_ahead frames = {.sequence = piece->block->first_sequence + piece->frame->index,
+                                        .skipped = number + 2,
+                                        .wanted = FRAME_AHEAD_JOBS,
+                                        .are_streams = true};
+    decode_ahead(read->topic, (struct frame_run){read->topic, read->offset - piece->end, read->offset}, frames,
+                 read->may_wait);
+}
+
+void read_packed_records_ahead(struct walrus_topic *topic, const struct block *block, uint64_t start_offset,
+                               uint64_t end_offset)
+{
+    struct cached_part *index = nullptr;
+    if (!block->pack || pack_view_index(block->pack, false, &index) < 0)
+        return;
+    const uint32_t number = frame_of_offset(cached_part_bytes(index), end_offset - 1 - block->first_offset);
+    frame_cache_release(block->pack->cache, index);
+    const struct frames_ahead frames = {
+        .sequence = block->first_sequence, .skipped = number + 1, .wanted = RECORD_FRAMES_AHEAD};
+    decode_ahead(topic, (struct frame_run){topic, start_offset, end_offset}, frames, true);
 }
 
 /* ---- reading ---- */
@@ -148,7 +172,7 @@ static bool read_frame(struct packed_read *read, const struct block *block, cons
     read->left -= size;
     const bool is_finished = piece.end == piece.stream->size;
     if (is_finished)
-        decode_ahead(read, &piece, number);
+        decode_streams_ahead(read, &piece, number);
     frame_cache_release_frame(block->pack->cache, part, is_finished);
     return true;
 }

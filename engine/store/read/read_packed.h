@@ -15,6 +15,13 @@
 size_t read_packed_stream(struct walrus_topic *topic, struct walrus_position *position, uint64_t offset, void *buffer,
                           size_t size, bool may_wait);
 
+/*
+ * For a reader of records that has just read these offsets, the last of them in `block`. If it goes straight through
+ * packs, another thread decodes its next frames while it passes the entries on.
+ */
+void read_packed_records_ahead(struct walrus_topic *topic, const struct block *block, uint64_t start_offset,
+                               uint64_t end_offset);
+
 /* walrus_read_frame() */
 struct walrus_frame;
 bool read_packed_frame(struct walrus_topic *topic, uint64_t offset, struct walrus_frame *frame, void *buffer,

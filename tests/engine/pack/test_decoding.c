@@ -5,6 +5,7 @@
 #include <zstd.h>
 
 #include <walrus/walrus_compress.h>
+#include <walrus/walrus_lines.h>
 
 #include "base/bytes.h"
 #include "store/block/pack_view.h"
@@ -560,6 +561,66 @@ static void a_frame_that_is_decoded_ahead_is_verified(void **state)
     close_log(temp, &reader);
 }
 
+/* Reads joined lines in batches, as a consumer does, until the end or an error. Counts the frames that it must wait
+ * for. */
+static enum walrus_code read_joined_lines(struct temp_log *temp, struct reader *reader, uint64_t *awaited_frames)
+{
+    const struct walrus_read_limits limits = {.max_bytes = 100000, .max_entries = SIZE_MAX};
+    struct walrus_entries entries = {0};
+    enum walrus_code code = WALRUS_OK;
+    *awaited_frames = 0;
+    do {
+        const uint64_t before = decoded_frames(temp) + jobs_in_state(temp, FRAME_JOB_DONE);
+        starves_thread = true;
+        code = walrus_read_lines(reader->topic, &reader->position, &limits, &entries, nullptr);
+        *awaited_frames += decoded_frames(temp) + jobs_in_state(temp, FRAME_JOB_DONE) - before;
+        starves_thread = false;
+        for (size_t i = 0; code == WALRUS_OK && i < entries.count; i++) {
+            require_stream(reader, entries.items[i].data, entries.items[i].length);
+            reader->offset += entries.items[i].length + 1;
+        }
+        let_thread_finish(temp);
+    } while (code == WALRUS_OK && entries.count > 0);
+    walrus_entries_free(&entries);
+    return code;
+}
+
+static void a_consumer_finds_its_frames_decoded(void **state)
+{
+    struct temp_log *temp = *state;
+    uint64_t frames = 0;
+    uint64_t awaited_frames = 0;
+    make_log(temp, 1, LONG_TOPIC_LINES, WALRUS_FRAMING_LINE, 2U << 20);
+    open_log(temp, 1);
+    struct reader reader = open_reader(temp, 0);
+    OK(read_joined_lines(temp, &reader, &frames));
+    close_log(temp, &reader);
+
+    open_log(temp, 2);
+    reader = open_reader(temp, 0);
+    OK(read_joined_lines(temp, &reader, &awaited_frames));
+    assert_int_equal(reader.offset, LONG_TOPIC_LINES * LINE_BYTES);
+    assert_in_range(awaited_frames, 1, frames / 3);
+    assert_int_equal(decoded_frames(temp), frames);
+    assert_no_job_is_lost(temp);
+    close_log(temp, &reader);
+}
+
+static void records_that_are_decoded_ahead_are_verified(void **state)
+{
+    struct temp_log *temp = *state;
+    uint64_t awaited_frames = 0;
+    make_log(temp, 1, LONG_TOPIC_LINES, WALRUS_FRAMING_LINE, 2U << 20);
+    (void)damage_frame(temp, 5000, 1); /* one bit is corrected */
+    const uint64_t bad_offset = damage_frame(temp, 9000, 20);
+    open_log(temp, 2);
+    struct reader reader = open_reader(temp, 0);
+    assert_int_equal(read_joined_lines(temp, &reader, &awaited_frames), WALRUS_E_DAMAGED);
+    assert_true(has_thread(temp));
+    assert_int_equal(reader.offset, bad_offset);
+    close_log(temp, &reader);
+}
+
 /* With an argument, it runs only the long test. */
 int main(int argc, char **argv)
 {
@@ -577,6 +638,8 @@ int main(int argc, char **argv)
         LOG_TEST(any_allocation_may_fail),
         LOG_TEST(a_forked_child_reads_without_the_thread),
         LOG_TEST(a_frame_that_is_decoded_ahead_is_verified),
+        LOG_TEST(a_consumer_finds_its_frames_decoded),
+        LOG_TEST(records_that_are_decoded_ahead_are_verified),
     };
     if (argc > 1)
         return cmocka_run_group_tests(long_tests, NULL, NULL);
