@@ -77,8 +77,17 @@ def ratio_table(lines: list[tuple[Case, Figure]], has_rates: bool) -> list[str]:
             *(table_line(head, *(row.get(column, "") for column in columns)) for (_, head), row in cells.items())]
 
 
+def widest_source(source: str, sources: list[str]) -> str:
+    """A source that only names further peers describes this one too."""
+    def parts(text: str) -> set[str]:
+        return set(re.split(", | and ", text))
+    return max((other for other in sources if parts(source) <= parts(other)), key=len)
+
+
 def sources_note(lines: list[tuple[Case, Figure]]) -> str:
     """Names the rows of each source but the most common one."""
+    sources = [figure.source for _, figure in lines]
+    lines = [(case, figure._replace(source=widest_source(figure.source, sources))) for case, figure in lines]
     cases: dict[str, dict[str, None]] = {}
     for case, figure in lines:
         is_whole_row = all(other.source == figure.source for sibling, other in lines if sibling.row is case.row)
