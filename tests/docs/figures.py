@@ -15,7 +15,7 @@ from walrus_bench import pages  # noqa: E402
 
 FIGURES = 'tools/bench/figures.tsv'
 # Rates and sizes with a comma, ratios with two decimals, and factors.
-QUOTED = r'\d+(?:,\d{3})+|\d+\.\d\d\b|\b\d+(?= times)|[\d.]+(?= [kM]B)'
+QUOTED = r'\d+(?:,\d{3})+|\d+\.\d\d\b|[\d.]+(?= times| [kM]B)'
 
 
 def check_generated():
