@@ -91,7 +91,9 @@ static bool may_be_original(const struct planner *planner, const struct spot *co
 {
     const struct file_status *status = &original->file->status;
     const bool is_packed = text->is_packed || name_is_packed(path_of(copy));
-    const bool is_related = is_tied(planner, copy, original->owner);
+    const bool is_related =
+        is_tied(planner, copy, original->owner) ||
+        (is_guest(planner, original, original->owner) && is_tied(planner, copy, &planner->drafts[original->tie.log]));
     /* Without a birth time, nothing shows since when a file that is still written has been there. */
     const bool was_before =
         earliest_ns(status) <= earliest_ns(&copy->file->status) || (status->born_ns == 0 && !is_packed);

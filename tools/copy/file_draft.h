@@ -33,6 +33,7 @@ struct draft {
     bool needs_whole_listing;        /* a file that the listing lacks could change this plan */
     bool has_doubt;                  /* a file is missing */
     bool has_deferred;               /* a file gets no row yet, because it may be the heir of a deleted one */
+    bool has_guest;                  /* a file with one of its names has a row in another log */
     bool has_unread;                 /* a file that cannot be read may be the missing one */
     uint64_t old_ns;                 /* rotations that were modified up to this time are from before the first start */
     uint64_t serial;                 /* the highest */
@@ -70,6 +71,13 @@ static inline const char *path_of(const struct spot *spot)
 static inline bool is_tied(const struct planner *planner, const struct spot *spot, const struct draft *draft)
 {
     return spot->tie.kin != KIN_NONE && &planner->drafts[spot->tie.log] == draft;
+}
+
+/* Whether a name of the file points to another log that has a topic. */
+static inline bool is_guest(const struct planner *planner, const struct spot *spot, const struct draft *draft)
+{
+    return spot->tie.kin > KIN_DISTANT && !is_tied(planner, spot, draft) &&
+           planner->drafts[spot->tie.log].log->standing == LOG_OURS;
 }
 
 /* The state of a row of this log that is sent from the file. */

@@ -74,8 +74,10 @@ static void follow_row(struct planner *planner, struct draft *draft, struct ledg
     const bool is_unchanged = file->status.size == row->size && row->uncounted == 0 &&
                               (file->status.modified_ns == row->modified_ns || is_same_archive);
     const bool is_wanted_now = row->state == ROW_LEFT_OUT && spot->is_matched && draft->log->begins == FROM_START;
+    /* Nothing of it is sent yet, so it belongs to the log whose name it has got, as savelog's NAME.new does. */
+    const bool is_handed_over = row->mark.first_bytes == 0 && is_guest(planner, spot, draft);
 
-    if (is_wanted_now || (!is_unchanged && row->state == ROW_COPY)) {
+    if (is_wanted_now || is_handed_over || (!is_unchanged && row->state == ROW_COPY)) {
         draft_drop(planner, row);
     } else if (is_unchanged || (row->mark.first_bytes > 0 && still_fits(planner, draft, row, spot))) {
         draft_claim(draft, row, spot);
@@ -129,7 +131,8 @@ static bool may_inherit(const struct planner *planner, const struct draft *draft
 
     if (is_related)
         return spot != draft->live || was_its_file || !is_short(row);
-    if (is_of_other_log || row->gone_s != 0 || draft->log->standing != LOG_OURS || made_ns(status) < row->modified_ns)
+    if ((is_of_other_log && !row->is_guest) || row->gone_s != 0 || draft->log->standing != LOG_OURS ||
+        made_ns(status) < row->modified_ns)
         return false;
     /* The next day's file may begin with the banner that was all of an idle one. */
     return !is_short(row) || (row->mark.offset + row->uncounted > row->mark.start && row->state != ROW_IDLE &&

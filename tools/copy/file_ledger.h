@@ -57,6 +57,7 @@ struct ledger_row {
     enum row_state state;
     bool is_finished; /* nothing of that size is left to send */
     uint64_t seen_s;  /* when the copy last saw the file's end, so that later lines are not much older; or 0 */
+    bool is_guest;    /* the file has got a name of another log, so its archive will have one too */
 
     /* The rest is not stored. */
     struct file_mark ahead; /* if it has an offset: a later place, which the uncounted lines were on their way to */
@@ -118,7 +119,7 @@ struct listed_name {
     struct listed_file *file; /* null for a link that leads nowhere */
     enum : uint8_t { NAME_NEAR, NAME_EXCLUDED, NAME_MATCHED } reason;
     bool is_link;
-    bool is_former; /* the file had it when it was opened */
+    bool is_former; /* the file had it when it was opened. Once it has a row, this is its log's path */
     char path[];    /* absolute */
 };
 

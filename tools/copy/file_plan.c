@@ -26,6 +26,11 @@ static bool waits_as_copy(struct planner *planner, struct draft *draft, struct s
 
     if (looks_like_copy || spot != near->live)
         original = draft_find_original(planner, near, near, spot, text, &tries);
+    for (const struct spot *guest = near->has_guest && spot != near->live ? near->spots : nullptr;
+         guest != nullptr && original == nullptr; guest = guest->next) {
+        if (guest->owner != nullptr && guest->owner != near)
+            original = draft_find_original(planner, near, guest->owner, spot, text, &tries);
+    }
     for (size_t i = 0; searches_others && original == nullptr && i < planner->input->log_count; i++) {
         if (&planner->drafts[i] != near && (may_be_of_any_log || planner->drafts[i].log->row_count > 0))
             original = draft_find_original(planner, near, &planner->drafts[i], spot, text, &tries);
@@ -293,6 +298,8 @@ static void judge_present(struct planner *planner, struct draft *draft, struct l
     const bool was_live = row->state <= ROW_IDLE;
 
     draft->needs_whole_listing |= spot->tie.kin < KIN_ROTATED;
+    if (!is_deleted(spot))
+        row->is_guest = is_guest(planner, spot, draft);
     if (row->state >= ROW_COPY)
         return;
     /* If a copy has taken the file's old row, the same bytes are sent again and nothing is missing. */
@@ -489,6 +496,10 @@ static void make(struct planner *planner, const struct file_ties *ties)
         draft_find_unrelated_heirs(planner, draft, free_count);
         draft->is_calm = live != nullptr && live->owner == draft && live->row < draft->log->row_count &&
                          draft->log->rows[live->row].state <= ROW_IDLE;
+    }
+    for (const struct spot *spot = planner->spots; spot < planner->spots + planner->spot_count; spot++) {
+        if (spot->owner != nullptr && is_guest(planner, spot, spot->owner))
+            planner->drafts[spot->tie.log].has_guest = true;
     }
     for (enum turn turn = 0; turn < TURN_COUNT; turn++) {
         for (struct spot *spot = planner->spots; spot < planner->spots + planner->spot_count; spot++) {

@@ -17,7 +17,7 @@
 
 enum { AT_ORIGIN, AT_MODE, AT_KEY, AT_PAGES, AT_ACTIVE, AT_AHEAD, AT_AHEAD_TAIL, AT_AHEAD_SUM, HEAD_NUMBERS };
 enum { OLD_AT_FLOOR = 2, OLD_AT_SHAPE, OLD_AT_ACTIVE, OLD_HEAD_NUMBERS, OLD_MARK_NUMBERS = 7, OLD_MARKS_MAX = 8 };
-enum { ROW_NUMBERS = 14, BASE = 36, HEX = 16, IS_FINISHED = 1, HAS_SUM = 2, STATE_SHIFT = 2 };
+enum { ROW_NUMBERS = 14, BASE = 36, HEX = 16, IS_FINISHED = 1, HAS_SUM = 2, STATE_SHIFT = 2, IS_GUEST = 32 };
 
 constexpr size_t ROWS_PER_PAGE = 7; /* a row has 127 bytes at most */
 constexpr uint64_t OLD_IDLE_BIT = UINT64_C(1) << 32;
@@ -57,7 +57,8 @@ static bool get_numbers(const char **at, uint64_t *numbers, size_t count, int ba
 static void list_numbers(const struct ledger_row *row, uint64_t numbers[ROW_NUMBERS])
 {
     const struct file_mark *mark = &row->mark;
-    const uint64_t flags = row->is_finished * IS_FINISHED + mark->has_sum * HAS_SUM + (row->state << STATE_SHIFT);
+    const uint64_t flags = row->is_finished * IS_FINISHED + mark->has_sum * HAS_SUM + (row->state << STATE_SHIFT) +
+                           row->is_guest * IS_GUEST;
 
     memcpy(numbers,
            (uint64_t[ROW_NUMBERS]){row->serial, flags, row->id, mark->start, mark->first_bytes, mark->first_sum,
@@ -124,9 +125,10 @@ static bool get_rows(const char **at, unsigned page, struct row_list *rows)
                                  n[10],
                                  n[11],
                                  n[12],
-                                 (enum row_state)(n[1] >> STATE_SHIFT),
+                                 (enum row_state)((n[1] & ~(uint64_t)IS_GUEST) >> STATE_SHIFT),
                                  (n[1] & IS_FINISHED) != 0,
                                  n[13],
+                                 (n[1] & IS_GUEST) != 0,
                                  .page = page};
         row.page_sum = sum_of(&row);
         if (!add_row(rows, row))

@@ -497,6 +497,28 @@ kill -CONT $copier
 eventually grep -qs 13 view/late/many.log
 has many.log "$(printf 'banner %s\n' {1..13} | xargs)"
 
+# ---- a follower has opened the next file under savelog's name for it; once it is packed, it begins no log of that name
+put saved.log 1
+eventually grep -qs 1 view/late/saved.log
+: >late/saved.log.new
+has_opened() { readlink "/proc/$copier/fd"/* | grep -q 'saved\.log\.new$'; }
+eventually has_opened
+ln late/saved.log late/saved.log.0
+mv late/saved.log{.new,}
+put saved.log 2
+eventually grep -qs 2 view/late/saved.log
+freeze $copier
+mv late/saved.log.{0,1}
+mv late/saved.log{,.0}
+gzip late/saved.log.0
+put saved.log 3
+: >late/saved.log.new
+kill -CONT $copier
+eventually grep -qs 3 view/late/saved.log
+put saved.log 4
+eventually grep -qs 4 view/late/saved.log
+expect "the lines of both names" "1 2 3 4" "$(cat view/late/saved.log* | xargs)"
+
 # ---- a follower notices an edit too when the file has doubled
 seq 20000 >late/big.log
 eventually grep -qsx 20000 view/late/big.log

@@ -32,6 +32,34 @@ for argument in app.log ''; do
     done
 done
 
+# ---- a run sees the next file before it gets the log's name, as savelog makes it. Only an empty one can change its topic.
+for first in '' 2; do
+    begin "prepared$first"
+    put app.log 1
+    quiet "$into"
+    : >"$into/app.log.new"
+    [ -z "$first" ] || put app.log.new "$first"
+    quiet "$into"
+    ln "$into/app.log" "$into/app.log.0"
+    mv "$into/app.log.new" "$into/app.log"
+    put app.log 3
+    quiet "$into"
+    mv "$into/app.log.0" "$into/app.log.1"
+    mv "$into/app.log" "$into/app.log.0"
+    put app.log 4
+    gzip --keep "$into/app.log.0"
+    quiet "$into"
+    rm "$into/app.log.0"
+    quiet "$into"
+    if [ -z "$first" ]; then
+        has app.log "1 3 4"
+        expect "all lines" "1 3 4" "$(hub cat "$into" | xargs)"
+    else
+        has app.log "1 4"
+        has app.log.new "2 3"
+    fi
+done
+
 # ---- one that is out of sight is told once; a name with a date and a new olddir are found
 begin away
 rule copytruncate "olddir $PWD/away-old" createolddir
