@@ -85,6 +85,17 @@ static bool may_be_packed_again(const struct spot *archive, const struct spot *b
            archive->file->status.modified_ns <= backup->file->status.modified_ns;
 }
 
+/*
+ * While the target was away, savelog's NAME.new can have become the log, and then an archive, which has the file's
+ * time. All that is left of the open file is its first name, under which nothing was sent.
+ */
+static bool may_be_packed_as_other_log(const struct planner *planner, const struct spot *deleted,
+                                       const struct spot *archive)
+{
+    return has_no_line_yet(planner->drafts[deleted->tie.log].log) && name_is_packed(path_of(archive)) &&
+           archive->file->status.modified_ns == deleted->file->status.modified_ns;
+}
+
 /* Equal bytes alone make no copy, because a log can have the same lines each day. */
 static bool may_be_original(const struct planner *planner, const struct spot *copy, const struct file_text *text,
                             const struct spot *original)
@@ -102,7 +113,7 @@ static bool may_be_original(const struct planner *planner, const struct spot *co
     if (is_spare(copy))
         return true;
     if (is_deleted(copy) && !is_related)
-        return is_bare_archive(original);
+        return is_bare_archive(original) || may_be_packed_as_other_log(planner, copy, original);
     if (is_deleted(copy))
         return !is_packed || !name_is_packed(path_of(original)) ||
                file_names_are_alike(path_of(copy), path_of(original));

@@ -114,6 +114,11 @@ static inline bool is_short(const struct ledger_row *row)
     return row->mark.offset - row->mark.start < FILE_SHORT_BYTES;
 }
 
+static inline bool has_no_line_yet(const struct ledger_log *log)
+{
+    return log->row_count == 0 || (log->row_count == 1 && log->rows[0].mark.first_bytes == 0);
+}
+
 /* Whether its name says that it is made of another file. */
 static inline bool is_spare(const struct spot *spot)
 {

@@ -501,8 +501,8 @@ has many.log "$(printf 'banner %s\n' {1..13} | xargs)"
 put saved.log 1
 eventually grep -qs 1 view/late/saved.log
 : >late/saved.log.new
-has_opened() { readlink "/proc/$copier/fd"/* | grep -q 'saved\.log\.new$'; }
-eventually has_opened
+has_opened() { readlink "/proc/$copier/fd"/* | grep -qxF "$(pwd -P)/$1"; }
+eventually has_opened late/saved.log.new
 ln late/saved.log late/saved.log.0
 mv late/saved.log{.new,}
 put saved.log 2
@@ -518,6 +518,28 @@ eventually grep -qs 3 view/late/saved.log
 put saved.log 4
 eventually grep -qs 4 view/late/saved.log
 expect "the lines of both names" "1 2 3 4" "$(cat view/late/saved.log* | xargs)"
+
+# ---- the same if the follower has seen the file only under that name, with or without a row for it
+for rest in 0 1.5; do
+    log=late/missed$rest.log
+    put "${log#*/}" 1
+    eventually grep -qs 1 "view/$log"
+    : >"$log.new"
+    eventually has_opened "$log.new"
+    sleep $rest
+    freeze $copier
+    mv "$log" "$log.1"
+    mv "$log.new" "$log"
+    put "${log#*/}" 2
+    mv "$log" "$log.0"
+    gzip "$log.0"
+    put "${log#*/}" 3
+    kill -CONT $copier
+    eventually grep -qs 3 "view/$log"
+    put "${log#*/}" 4
+    eventually grep -qs 4 "view/$log"
+    expect "the lines of $log" "1 2 3 4" "$(cat "view/$log"* | xargs)"
+done
 
 # ---- a follower notices an edit too when the file has doubled
 seq 20000 >late/big.log
