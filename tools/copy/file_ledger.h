@@ -119,7 +119,7 @@ struct listed_name {
     struct listed_file *file; /* null for a link that leads nowhere */
     enum : uint8_t { NAME_NEAR, NAME_EXCLUDED, NAME_MATCHED } reason;
     bool is_link;
-    bool is_former; /* the file had it when it was opened. Once it has a row, this is its log's path */
+    bool is_former; /* the file had it when it was opened */
     char path[];    /* absolute */
 };
 

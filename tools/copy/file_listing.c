@@ -9,7 +9,6 @@
 
 #include "service/base/clock.h"
 #include "tools/copy/copy_names.h"
-#include "tools/copy/file_log.h"
 #include "tools/copy/file_names.h"
 #include "tools/copy/file_report.h"
 
@@ -321,29 +320,12 @@ bool file_lister_init(struct file_lister *lister, struct copier *copier)
     return file_patterns_init(&lister->patterns, copier);
 }
 
-/*
- * savelog creates a log's next file under another name. If that stayed the file's former name, it would begin a log of
- * its own once it is deleted and an archive has its row.
- */
-static void name_after_log(struct file_lister *lister, struct found_file *file)
-{
-    if (file->route == nullptr || file->former == nullptr || strcmp(file->former->path, file->route->file->path) == 0)
-        return;
-    struct listed_name *name = make_name(lister, file->route->file->path, *file->former);
-    if (name != nullptr) {
-        free(file->former);
-        file->former = name;
-    }
-}
-
 void file_lister_begin(struct file_lister *lister)
 {
     FREE_TABLE(lister->listing.names)
     FREE_TABLE(lister->directories)
-    for (struct listed_file *file = lister->listing.files; file != nullptr; file = file->hh.next) {
+    for (struct listed_file *file = lister->listing.files; file != nullptr; file = file->hh.next)
         file->names = nullptr;
-        name_after_log(lister, (struct found_file *)file);
-    }
     for (unsigned i = 0; i < lister->copier->cli->argument_count; i++)
         add_argument(lister, i);
 }

@@ -541,6 +541,24 @@ for rest in 0 1.5; do
     expect "the lines of $log" "1 2 3 4" "$(cat "view/$log"* | xargs)"
 done
 
+# ---- logrotate has put a whole archive aside and packed the file again; the backup is not sent when it is deleted
+put aside.log 1
+eventually grep -qs 1 view/late/aside.log
+mv late/aside.log{,.1}
+put aside.log 2
+gzip --keep late/aside.log.1
+sleep 1.5
+mv late/aside.log.1.gz{,-2027010920.backup}
+gzip late/aside.log.1
+eventually has_opened late/aside.log.1.gz-2027010920.backup
+sleep 1.5
+rm late/aside.log.1.gz-2027010920.backup
+for line in 3 4; do
+    put aside.log $line
+    eventually grep -qs $line view/late/aside.log
+done
+expect "the lines of aside.log" "1 2 3 4" "$(cat view/late/aside.log* | xargs)"
+
 # ---- a follower notices an edit too when the file has doubled
 seq 20000 >late/big.log
 eventually grep -qsx 20000 view/late/big.log
