@@ -137,6 +137,9 @@ static bool may_inherit(const struct planner *planner, const struct draft *draft
     if ((is_of_other_log && !row->is_guest) || row->gone_s != 0 || draft->log->standing != LOG_OURS ||
         made_ns(status) < row->modified_ns)
         return false;
+    /* An old rotation with only a banner can expire just when another log appears that has the same one. */
+    if (is_short(row) && row->state == ROW_ROTATED && row->is_finished && spot->tie.kin == KIN_LIVE)
+        return false;
     /* The next day's file may begin with the banner that was all of an idle one. */
     return !is_short(row) || (row->mark.offset + row->uncounted > row->mark.start && row->state != ROW_IDLE &&
                               (status->born_ns != 0 || !spot->is_matched));
