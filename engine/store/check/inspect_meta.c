@@ -185,7 +185,12 @@ enum walrus_code inspect_catalog(struct inspection *inspection, struct walrus_er
                                CATALOG_NAME);
     }
     struct mark_summary said;
-    if (!inspection->unlocked && recovery_peek_mark(inspection->io, &said))
+    const int marked = inspection->unlocked ? 0 : recovery_peek_mark(inspection->io, &said);
+    if (marked < 0) {
+        free(bytes);
+        return error_system(error, marked, "read %s", MARK_NAME);
+    }
+    if (marked)
         inspection->catalog_durable = catalog_changed_before(bytes, size, &header, &said);
     inspection->log->log_id = header.log_id;
     /* For the searches after damage. */

@@ -146,7 +146,8 @@ static void encode_header(struct repair *repair, enum file_kind kind, uint64_t l
                           uint8_t bytes[FILE_HEADER_BYTES])
 {
     struct mark_summary said;
-    bool known = kind == FILE_CATALOG && recovery_peek_mark(repair->io, &said) && said.catalog_created_ns > 0;
+    const int marked = kind == FILE_CATALOG ? recovery_peek_mark(repair->io, &said) : 0;
+    bool known = repair_could(repair, marked, MARK_NAME) && marked && said.catalog_created_ns > 0;
     /* What the log needs is not known yet. The repair's end, or an open, drops the features that it does not use. */
     uint32_t features = kind == FILE_CATALOG ? FORMAT_KNOWN : FORMAT_INCOMPATIBLE;
     if (kind == FILE_SEGMENT)

@@ -55,13 +55,13 @@ struct recovery_mark {
 };
 
 /* What the mark of the log in the directory says of the whole, if that much holds: before anything is known of the log,
- * and nothing else of the mark is looked at. False: there is none. */
-bool recovery_peek_mark(struct io *io, struct mark_summary *summary);
+ * and nothing else of the mark is looked at. 1: it holds; 0: there is none that does; below 0: negated errno. */
+[[nodiscard]] int recovery_peek_mark(struct io *io, struct mark_summary *summary);
 
 /*
  * Reads the mark, if there is one. One that does not hold, or that is another log's, is taken away, so that nobody ever
  * believes it; one that says that nothing was written since it says so no longer when this returns, durably. (Not where
- * recovery only reads.)
+ * recovery only reads.) Fails if it can read a mark that the peek could not, because the catalog was judged without it.
  */
 enum walrus_code recovery_load_mark(struct recovery *recovery, struct walrus_error *error);
 

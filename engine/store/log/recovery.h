@@ -271,6 +271,7 @@ struct recovery {
     struct walrus_retention stored_retention; /* of the log */
     uint64_t stored_total_bytes;
     struct recovery_mark mark;
+    int mark_peek_error; /* 0, or the negated errno with which recovery_peek_mark() has failed */
     struct recovery_packs packs;
     struct replayed_pages replayed;
     uint64_t unmarked_bytes;  /* of blocks that the clean mark does not name */

@@ -160,16 +160,19 @@ static int read_body(struct recovery_mark *mark, struct io_file *file, uint64_t 
     return is_consistent(mark);
 }
 
-bool recovery_peek_mark(struct io *io, struct mark_summary *summary)
+int recovery_peek_mark(struct io *io, struct mark_summary *summary)
 {
     uint8_t head[MARK_BODY_PLACE];
     struct file_header header;
     struct io_file *file = NULL;
-    if (io->ops->open(io, MARK_NAME, IO_READ_ONLY, &file) < 0)
-        return false;
-    int rc = io_read_padded(file, head, sizeof(head), 0);
+    int rc = io->ops->open(io, MARK_NAME, IO_READ_ONLY, &file);
+    if (rc < 0)
+        return rc == -ENOENT ? 0 : rc;
+    rc = io_read_padded(file, head, sizeof(head), 0);
     file->ops->close(file);
-    return rc == 0 && file_header_decode(head, FILE_MARK, &header) == FILE_HEADER_OK &&
+    if (rc < 0)
+        return rc;
+    return file_header_decode(head, FILE_MARK, &header) == FILE_HEADER_OK &&
            mark_summary_decode(head + MARK_SUMMARY_PLACE, header.log_id, summary);
 }
 
@@ -255,6 +258,8 @@ enum walrus_code recovery_load_mark(struct recovery *recovery, struct walrus_err
         rc = read_mark(mark, file, log->log_id);
         file->ops->close(file);
     }
+    if (rc >= 0 && recovery->mark_peek_error < 0)
+        return error_system(error, recovery->mark_peek_error, "read %s", MARK_NAME);
     mark->present = rc > 0;
     if (mark->present) {
         /* A new file by such a number would be taken for the one that the mark describes. */

@@ -362,8 +362,10 @@ static enum walrus_code open_files(struct recovery *recovery, struct walrus_erro
     struct walrus_log *log = recovery->log;
     struct catalog_contents contents;
     struct mark_summary said;
-    bool marked = recovery_peek_mark(log->io, &said);
-    enum walrus_code code = catalog_open(&log->catalog, log->small_io, &log->syncs, marked ? &said : NULL,
+    const int marked = recovery_peek_mark(log->io, &said);
+    /* A mark that stays unreadable is damage, and must not keep the log closed. So recovery_load_mark() decides. */
+    recovery->mark_peek_error = marked < 0 ? marked : 0;
+    enum walrus_code code = catalog_open(&log->catalog, log->small_io, &log->syncs, marked > 0 ? &said : NULL,
                                          recovery_take_record, recovery, &contents, error);
     if (code != WALRUS_OK)
         return code;

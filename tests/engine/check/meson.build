@@ -8,4 +8,5 @@ on_memory += {
   'remains': files('test_remains.c'),
   'repair': files('test_repair.c'),
   'repair_packs': files('test_repair_packs.c'),
+  'unread_mark': files('test_unread_mark.c'),
 }
