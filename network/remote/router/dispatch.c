@@ -23,12 +23,10 @@ static enum walrus_code ask_root(struct router *router, const struct query *quer
     return code;
 }
 
-static enum walrus_code release_memory(struct router *router, const struct query *query, struct walrus_error *error)
+static enum walrus_code release_memory(struct router *router, const struct query *query)
 {
-    for (uint64_t shard = 0; shard <= SHARDS_MAX; shard++) {
-        if (shard_is_local(&router->shards[shard]))
-            (void)shard_ask(router, shard, query, BARRIER_NONE, error);
-    }
+    for (uint64_t shard = 0; shard <= SHARDS_MAX; shard++)
+        shard_tell_local(&router->shards[shard], query);
     return WALRUS_OK;
 }
 
@@ -149,7 +147,7 @@ enum walrus_code dispatch_query(struct router *router, const struct query *query
 {
     enum walrus_code code = WALRUS_OK;
     if (operation_of(READ_OPERATION(query->kind))->route == ROUTE_LOCAL)
-        return release_memory(router, query, error);
+        return release_memory(router, query);
     if (!router_has_shards(router) && ask_unsharded(router, query, reason, &code, error))
         return code;
     if (gather_is_local(router))

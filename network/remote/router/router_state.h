@@ -92,6 +92,9 @@ void route_leave(struct route *route, enum route_use use);
 enum walrus_code route_ask(struct route *route, struct query *query, enum barrier_reason reason,
                            struct walrus_error *error);
 
+/* For a query without an answer. Only a replica in this process gets it, and it never waits for another node. */
+void shard_tell_local(struct routed_shard *shard, const struct query *query);
+
 /* The shard whose change this thread is telling listeners of, or NULL. Such a thread must not wait. */
 struct routed_shard *route_telling(void);
 

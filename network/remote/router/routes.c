@@ -174,6 +174,21 @@ enum walrus_code shard_ask(struct router *router, uint64_t shard, const struct q
     return code;
 }
 
+void shard_tell_local(struct routed_shard *shard, const struct query *query)
+{
+    struct query own = *query;
+    struct route *route = nullptr;
+    /* In one step, or a switch in between would have the call connect to another node. */
+    pthread_mutex_lock(&shard->mutex);
+    const bool has_entered =
+        shard->routes[shard->side].is_local && enter_locked(shard, USE_READ, &route, nullptr) == WALRUS_OK;
+    pthread_mutex_unlock(&shard->mutex);
+    if (!has_entered)
+        return;
+    (void)service_query_after(route->service, BARRIER_NONE, &own, nullptr);
+    route_leave(route, USE_READ);
+}
+
 enum walrus_code shard_submit(struct router *router, uint64_t shard, const struct mutation *mutation, uint64_t ticket,
                               struct walrus_error *error)
 {

@@ -654,6 +654,18 @@ static void test_a_new_copy_catches_up_in_the_switch(void **state)
     service_topic_close(topic);
 }
 
+/* The thread that takes a daemon's signals makes this call, so it must not wait for a majority. */
+static void test_releasing_memory_passes_no_barrier(void **state)
+{
+    struct routed_shard *shard = &((struct router *)service->own)->shards[2];
+    (void)state;
+    shard->routes[shard->side].may_lag = true;
+    fake.shards[2].may_lag = true;
+    service_log_release_memory(service);
+    shard->routes[shard->side].may_lag = false;
+    assert_true(fake.shards[2].may_lag);
+}
+
 static void count_wake(void *count)
 {
     ++*(atomic_uint *)count;
@@ -918,6 +930,7 @@ int main(void)
         SHARDED(test_metrics_need_no_other_node),
         SHARDED(test_holds_need_no_other_node),
         SHARDED(test_a_new_copy_catches_up_in_the_switch),
+        SHARDED(test_releasing_memory_passes_no_barrier),
         SHARDED(test_readers_compare_their_marks_after_a_move),
         SHARDED(test_handles_survive_moves),
         SHARDED(test_a_handle_reaches_no_successor_with_its_id),
