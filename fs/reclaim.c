@@ -60,44 +60,34 @@ static void give_back(struct reclaim *reclaim)
     loop_free_spares(&fs->transport.loop);
     stale_nodes_prune(&reclaim->stale_nodes, fs);
     topic_uses_forget_ended(&fs->uses);
-    reclaim_log_memory(fs->log);
 }
 
-/* True: `wake` was posted before the round was over. */
+/* False: it is time to stop. Nobody else posts meanwhile, since nothing listens. */
 static bool wait_a_round(struct reclaim *reclaim)
 {
     /* Not sem_clockwait(), which ThreadSanitizer does not know. */
     const struct timespec until = timespec_of(realtime_ns() + ROUND_SECONDS * UINT64_C(1000000000));
-    int status = -1;
-    while (!atomic_load(&reclaim->stopping) && (status = sem_timedwait(&reclaim->wake, &until)) != 0 && errno == EINTR) {
+    while (!atomic_load(&reclaim->stopping) && sem_timedwait(&reclaim->wake, &until) != 0 && errno == EINTR) {
     }
-    return status == 0;
+    return !atomic_load(&reclaim->stopping);
 }
 
 static void *reclaim_main(void *argument)
 {
     struct reclaim *reclaim = argument;
-    bool is_noted = false;
     pthread_setname_np(pthread_self(), "walrus-reclaim");
-    while (!atomic_load(&reclaim->stopping)) {
-        while (!is_noted && sem_wait(&reclaim->wake) != 0) {
+    for (;;) {
+        while (sem_wait(&reclaim->wake) != 0) {
         }
-        (void)wait_a_round(reclaim); /* only a stop posts meanwhile, since nothing listens */
-        if (atomic_load(&reclaim->stopping)) {
-            break;
+        if (!wait_a_round(reclaim)) {
+            return NULL;
         }
         atomic_store(&reclaim->listens, true);
         if (tail_hold_tick(reclaim->fs)) {
             reclaim_note(reclaim);
         }
         give_back(reclaim);
-        /* The log keeps decoded packs until a whole round has passed without a reader. */
-        is_noted = wait_a_round(reclaim);
-        if (!is_noted && !atomic_load(&reclaim->stopping)) {
-            give_back(reclaim);
-        }
     }
-    return NULL;
 }
 
 void reclaim_start(struct reclaim *reclaim, struct fs *fs)

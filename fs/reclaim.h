@@ -4,8 +4,9 @@
  * What was needed once is kept for the next time: workers (and what malloc caches for each), the buffers of requests,
  * the log's staging areas, notes on processes and topics that are gone, free pages in the middle of the heap. Together
  * they are many times what a mount at rest needs, and they fill slowly for hours. So a thread lets go of all that is
- * unused, every two seconds while requests come and twice after the last; then it sleeps. The rings see to their own
- * memory (uring_queue.c).
+ * unused in the mount, every two seconds while requests come and once after the last; then it sleeps. The log and the
+ * heap also serve the sockets, which that thread does not hear, so reclaim_log_memory() is separate. The rings see to
+ * their own memory (uring_queue.c).
  */
 #ifndef WALRUSFS_RECLAIM_H
 #define WALRUSFS_RECLAIM_H
@@ -37,7 +38,10 @@ void reclaim_tune_malloc(void);
 /* Lets the C library keep and reuse blocks of the size of Raft entries. Call it before the node starts. */
 void reclaim_tune_malloc_for_cluster(void);
 
-/* The part of a round that needs no mount. A server without one has no such thread, and calls this regularly. */
+/*
+ * Frees the log's spare memory and trims the heap. Only the daemon's tick calls it, because the log drops its decoded
+ * packs if nobody has read one between two calls.
+ */
 void reclaim_log_memory(struct service *log);
 
 /* When the workers run, before the first request. Without a thread the memory stays. */

@@ -106,9 +106,8 @@ static void on_tick(void *context)
     }
     if (daemon->mounted != NULL) {
         held_entries_report_overdue(&daemon->mounted->fs);
-    } else {
-        reclaim_log_memory(daemon->server.service);
     }
+    reclaim_log_memory(daemon->server.service);
 }
 
 /* ---- while the log is open ---- */

@@ -397,7 +397,7 @@ class Local(MountTest):
         if not re.search("lib[at]san", (daemon / "maps").read_text()):
             self.assertLess(page_faults() - before, 2500)  # the entries fill 5,000 pages
 
-    def test_an_idle_daemon_frees_what_it_has_decoded(self):
+    def frees_what_it_has_decoded(self, *readers):
         def own_kib():
             return int(re.findall(r"RssAnon:\s*(\d+)", (daemon / "status").read_text())[0])
         self.start(text := lines(200000))
@@ -405,11 +405,18 @@ class Local(MountTest):
         self.restart()
         daemon = pathlib.Path(f"/proc/{self.daemon()}")
         before = own_kib()
-        for turn in range(2):
-            self.same((self.mnt / "t").read_bytes(), text)
-            self.same(self.cat("cat", name=self.group(f"g{turn}"))[0], text)
+        for turn in range(2):  # the first may profit from the cleaning after the start
+            for read in readers:
+                self.same(read(turn), text)
             if not re.search("lib[at]san", (daemon / "maps").read_text()):
                 wait_until(lambda: own_kib() < before + 4096, "the daemon frees its frames")
+
+    def test_an_idle_daemon_frees_what_it_has_decoded(self):
+        self.frees_what_it_has_decoded(lambda _: (self.mnt / "t").read_bytes(),
+                                       lambda turn: self.cat("cat", name=self.group(f"g{turn}"))[0])
+
+    def test_an_idle_daemon_frees_what_it_has_decoded_for_its_socket(self):
+        self.frees_what_it_has_decoded(lambda _: self.walrus("-D", "data", "cat", "t").stdout.encode())
 
     @unittest.skipIf(os.environ.get("WALRUS_HAS_NETWORK") == "0", "this build has no walrus serve")
     def test_an_idle_server_without_a_mount_frees_what_it_has_decoded(self):
@@ -575,7 +582,7 @@ class Remote(revive_remote.RemoteMount, Local):
     test_cat_drains_a_full_disk = test_a_kill_of_the_daemon_skips_nothing_at_least_once = None
     test_other_readers_take_only_what_they_need = test_a_file_that_holds_entries_gives_a_cat_one = None
     test_a_kill_of_the_daemon_loses_at_most_256_kib = test_batches_need_no_new_memory = None
-    test_an_idle_daemon_frees_what_it_has_decoded = None
+    test_an_idle_daemon_frees_what_it_has_decoded = test_an_idle_daemon_frees_what_it_has_decoded_for_its_socket = None
     test_an_idle_server_without_a_mount_frees_what_it_has_decoded = None
 
     def log_flags(self):
