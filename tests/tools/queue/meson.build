@@ -24,6 +24,10 @@ foreach name, entry : pipe_models
     env: {'WALRUS': walrus_tool.full_path(), 'WALRUS_TEST_EPISODES': entry[1]}, suite: entry[2], timeout: 600)
 endforeach
 
+test('tools pipe pause', executable('test_pipe_pause', 'test_pipe_pause.c', dependencies: [tool_dep, cmocka],
+  link_args: ['-Wl,--wrap=clock_gettime', '-Wl,--wrap=service_cursor_find', '-Wl,--wrap=service_jobs_list']),
+  suite: 'unit')
+
 foreach shell : ['bash', 'zsh', 'fish']
   test('tools completion quoting in ' + shell, python, args: [files('completion_quoting.py'), shell], env: tool_environment,
     depends: walrus_tool, suite: shell == 'bash' ? 'plain' : ['plain', 'long'], timeout: 120)
