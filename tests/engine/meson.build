@@ -9,7 +9,7 @@ temp_log = static_library('test-temp-log',
 
 # MALLOC_PERTURB_ fills the large buffers of each open, which can double the time of a test that opens thousands of logs.
 many_opens = {'MALLOC_PERTURB_': '0'}
-with_many_opens = ['clean_mark', 'damage_met', 'recovery', 'recovery_files', 'repair', 'repair_packs']
+with_many_opens = ['clean_mark', 'damage_met', 'recovery', 'recovery_files', 'repair', 'repair_journal', 'repair_packs']
 
 # Each folder lists its tests. The loops below say what each list means.
 plain_tests = {}

@@ -7,6 +7,7 @@ on_memory += {
   'lost_end': files('test_lost_end.c'),
   'remains': files('test_remains.c'),
   'repair': files('test_repair.c'),
+  'repair_journal': files('test_repair_journal.c'),
   'repair_packs': files('test_repair_packs.c'),
   'unread_mark': files('test_unread_mark.c'),
 }
