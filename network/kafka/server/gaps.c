@@ -6,6 +6,9 @@
 #define NUMBERS (UINT32_C(1) << 31) /* 0 follows the last one */
 #define HASH_PRIME UINT64_C(0x100000001b3)
 
+/* No shorter than the life of an unused slot, so that a producer which has left and comes back gets a new wait. */
+static constexpr uint64_t GAP_WAIT_MS = 10000;
+
 static bool may_pass(enum kafka_error error)
 {
     return error == KAFKA_E_REQUEST_TIMED_OUT || error == KAFKA_E_STORAGE_ERROR ||
@@ -69,4 +72,16 @@ enum kafka_error kafka_make_error_retriable(struct kafka_gaps *gaps, enum kafka_
         gaps->excuse_end_ms = monotonic_ms() + EXCUSE_MS;
     bool follows_gap = error == KAFKA_E_OUT_OF_ORDER_SEQUENCE_NUMBER && monotonic_ms() < gaps->excuse_end_ms;
     return follows_gap ? KAFKA_E_NOT_ENOUGH_REPLICAS : error;
+}
+
+bool kafka_gaps_may_close(uint64_t *wait_end_ms, enum kafka_error error)
+{
+    if (error != KAFKA_E_OUT_OF_ORDER_SEQUENCE_NUMBER) {
+        *wait_end_ms = 0;
+        return false;
+    }
+    uint64_t now_ms = monotonic_ms();
+    if (*wait_end_ms == 0)
+        *wait_end_ms = now_ms + GAP_WAIT_MS;
+    return now_ms < *wait_end_ms;
 }

@@ -39,4 +39,11 @@ bool kafka_gaps_note(struct kafka_gaps *gaps, struct kafka_stream_place place);
  */
 enum kafka_error kafka_make_error_retriable(struct kafka_gaps *gaps, enum kafka_error error);
 
+/*
+ * For a cluster, where the batch before this one may have failed at another node. True if `error` is "out of order",
+ * and the producer still has time to send the missing batch. `wait_end_ms` belongs to one partition of one connection,
+ * and starts as 0. Pass every outcome of that partition, because any other one ends the wait.
+ */
+bool kafka_gaps_may_close(uint64_t *wait_end_ms, enum kafka_error error);
+
 #endif

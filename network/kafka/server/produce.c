@@ -73,6 +73,15 @@ static void note_outcome(struct kafka_client *client, struct kafka_slot *slot, s
         client->must_end |= !kafka_gaps_note(&client->gaps, place);
 }
 
+/* Turns "out of order" into a code that is retried, while the missing batch may still come. `slot` may be NULL. */
+static enum kafka_error excuse_gap(struct kafka_client *client, struct kafka_slot *slot, enum kafka_error error)
+{
+    enum kafka_error answer = kafka_make_error_retriable(&client->gaps, error);
+    if (slot != nullptr && client->shared->config.site.is_cluster && kafka_gaps_may_close(&slot->gap_end_ms, error))
+        return KAFKA_E_NOT_ENOUGH_REPLICAS;
+    return answer;
+}
+
 void kafka_produce_complete(struct kafka_client *client)
 {
     for (struct started_batch *started = client->started, *next; started != NULL; started = next) {
@@ -84,7 +93,7 @@ void kafka_produce_complete(struct kafka_client *client)
         started->slot->has_first_batch = false;
         started->slot->has_timed_out = code == WALRUS_E_TIMED_OUT;
         note_outcome(client, started->slot, started->place, outcome);
-        outcome = kafka_make_error_retriable(&client->gaps, outcome);
+        outcome = excuse_gap(client, started->slot, outcome);
         /* This batch may have been stored. Its retry finds has_timed_out set, and is sent to another node. */
         if (code != WALRUS_E_TIMED_OUT)
             outcome = kafka_error_for(KAFKA_PRODUCE, outcome);
@@ -204,9 +213,10 @@ static enum kafka_error append_in_order(struct produce *produce, struct kafka_wa
         error = KAFKA_E_NOT_ENOUGH_REPLICAS;
     if (error == KAFKA_E_NONE && slot != NULL)
         error = append(produce, slot, records);
-    if (error != KAFKA_E_NONE)
-        note_outcome(client, slot, produce->place, error);
-    return error;
+    if (error == KAFKA_E_NONE)
+        return error;
+    note_outcome(client, slot, produce->place, error);
+    return excuse_gap(client, slot, error);
 }
 
 static void produce_partition(struct produce *produce, struct kafka_wanted *wanted)
@@ -224,7 +234,7 @@ static void produce_partition(struct produce *produce, struct kafka_wanted *want
         kafka_log_refusal(request, "topic '%.*s': %s", (int)wanted->name.length, (const char *)wanted->name.data,
                           produce->problem);
     produce->client->must_end |= error != KAFKA_E_NONE && produce->acks == 0;
-    kafka_put_i16(out, kafka_error_for(KAFKA_PRODUCE, kafka_make_error_retriable(&produce->client->gaps, error)));
+    kafka_put_i16(out, kafka_error_for(KAFKA_PRODUCE, error));
     kafka_put_i64(out, -1); /* the first offset */
     if (request->version >= 2)
         kafka_put_i64(out, -1); /* the time of the append */

@@ -14,6 +14,7 @@ from sharded import read_when_possible
 from support.checks import PATIENCE_SECONDS, expect, wait_until
 
 ROLES = ("produce", "produce", "consume", "consume", "watch")
+CLIENT = (sys.executable, "-B", pathlib.Path(__file__).with_name("kafka_client.py"))
 
 
 @functools.cache
@@ -24,18 +25,6 @@ def has_kafka():
     if not (is_installed := importlib.util.find_spec("confluent_kafka") is not None):
         print("skipped: the Kafka clients need python3-confluent-kafka", flush=True)
     return is_installed
-
-
-def client_command():
-    """WALRUS_TEST_LIBRDKAFKA names a librdkafka.so.1 to use instead of the system's."""
-    command = [sys.executable, "-B", pathlib.Path(__file__).with_name("kafka_client.py")]
-    if library := os.environ.get("WALRUS_TEST_LIBRDKAFKA"):
-        preload = ["env", f"LD_PRELOAD={os.path.abspath(library)}"]
-        # The loader only warns about a file that it cannot load, and then uses the system's library.
-        warning = subprocess.run([*preload, "true"], capture_output=True, text=True, check=False).stderr
-        expect(not warning, f"cannot load WALRUS_TEST_LIBRDKAFKA: {warning}")
-        return [*preload, *command]
-    return command
 
 
 def serve_kafka(node):
@@ -85,7 +74,7 @@ class KafkaLoad:
         brokers = ",".join(f"{node.host}:{node.kafka_port}" for node in cluster.nodes)
         for number, role in enumerate(ROLES):
             name = f"k{number}"
-            command = [*enter, *client_command(), role, name, brokers, cluster.root / f"stop-{role}"]
+            command = [*enter, *CLIENT, role, name, brokers, cluster.root / f"stop-{role}"]
             with open(cluster.root / f"events-{name}", "w") as events, open(cluster.root / f"log-{name}", "w") as log:
                 process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=events, stderr=log)
             cluster.callback(process.wait)

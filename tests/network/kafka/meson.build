@@ -14,6 +14,7 @@ kafka_tests = {
   'and rsyslog': [files('test_clients.py'), 'Rsyslog'],
   'logins': [files('test_clients.py'), 'Logins'],
   'on a cluster': [files('test_clients.py'), 'Cluster'],
+  'at a new leader': [files('test_new_leader.py')],
   'on shards': [files('test_clients.py'), 'Shards'],
 }
 foreach name, arguments : kafka_tests
