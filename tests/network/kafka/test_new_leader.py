@@ -18,6 +18,7 @@ for function in rdkafka.rd_kafka_conf_new, rdkafka.rd_kafka_new, rdkafka.rd_kafk
 LOG_CALLBACK = ctypes.CFUNCTYPE(None, ctypes.c_void_p, ctypes.c_int, ctypes.c_char_p, ctypes.c_char_p)
 PRODUCER, COPY_VALUE, NO_BYTES = 0, 2, ctypes.c_size_t(0)
 RETRY, OUT_OF_ORDER = 19, 45
+PARTITIONS = 6  # two for each node
 
 
 class Producer:
@@ -49,7 +50,53 @@ class Producer:
         rdkafka.rd_kafka_destroy(self.handle)
 
 
-class NewLeader(Case):
+class Overtaking(Case):
+    def overtake(self, number):
+        """Makes librdkafka send the record after `number` first. Returns the partition's values, and the traces.
+
+        The thread of the old leader is held between counting its batch as done and queueing it again.
+        """
+        nodes = self.brokers("--write-timeout=60s")
+        kafka = self.connect(nodes[0])
+        self.assertEqual(kafka.create("p", PARTITIONS).error, 0)
+        hung = nodes.pop(kafka.describe("p").parts[0].leader - 1)
+        lines, has_overtaken = [], threading.Event()
+
+        def on_line(line):
+            if "p [0]" not in line:
+                return
+            lines.append(line)
+            if "Produce MessageSet" in line and f"BaseSeq {number + 1}," in line:
+                has_overtaken.set()
+            elif "transport failure" in line and "[NOT LEADER]" in line:
+                has_overtaken.wait(PATIENCE_SECONDS)
+
+        def use_all_nodes():
+            for index in range(1, PARTITIONS):
+                producer.produce(index, b"x")
+
+        def has_traced(text):
+            use_all_nodes()  # the client asks for metadata where it has sent last, which must not stay the hung node
+            return any(text in line for line in lines)
+        producer = Producer(nodes[0], "p", on_line)
+        self.addCleanup(producer.close)
+        self.addCleanup(hung.kill)
+        for earlier in range(number):
+            producer.produce(0, b"%d" % earlier)
+        use_all_nodes()
+        producer.flush()
+        lines.clear()
+        hung.freeze()
+        producer.produce(0, b"%d" % number)
+        wait_until(lambda: has_traced(f"BaseSeq {number},"), "the batch goes to the hung node")
+        wait_until(lambda: has_traced("before producing to new leader"), "the producer knows the new leader")
+        producer.produce(0, b"%d" % (number + 1))
+        hung.kill()
+        producer.flush()
+        return self.connect(nodes[0]).values("p"), lines
+
+
+class NewLeader(Overtaking):
     def test_a_batch_that_overtakes_one_at_another_node_is_retried(self):
         old, new = map(self.connect, self.brokers("--write-timeout=60s")[:2])
 
@@ -63,42 +110,15 @@ class NewLeader(Case):
         self.assertEqual(new.values("t"), [b"0", b"1", b"2", b"3", b"4"])
 
     def test_librdkafka_goes_on(self):
-        """The thread of the old leader is held between counting a batch as done and queueing it again."""
-        nodes = self.brokers("--write-timeout=60s")
-        kafka = self.connect(nodes[0])
-        self.assertEqual(kafka.create("p", 3).error, 0)
-        hung = nodes.pop(kafka.describe("p").parts[0].leader - 1)
-        lines, has_overtaken = [], threading.Event()
-
-        def on_line(line):
-            if "p [0]" not in line:
-                return
-            lines.append(line)
-            if "Produce MessageSet" in line and "BaseSeq 2," in line:
-                has_overtaken.set()
-            elif "transport failure" in line and "[NOT LEADER]" in line:
-                has_overtaken.wait(PATIENCE_SECONDS)
-
-        def has_traced(text):
-            # The client asks for metadata where it has sent last, which must not stay the hung node.
-            for index in 1, 2:
-                producer.produce(index, b"x")
-            return any(text in line for line in lines)
-        producer = Producer(nodes[0], "p", on_line)
-        self.addCleanup(producer.close)
-        self.addCleanup(hung.kill)
-        producer.produce(0, b"0")
-        producer.flush()
-        lines.clear()
-        hung.freeze()
-        producer.produce(0, b"1")
-        wait_until(lambda: has_traced("BaseSeq 1,"), "the batch goes to the hung node")
-        wait_until(lambda: has_traced("before producing to new leader"), "the producer knows the new leader")
-        producer.produce(0, b"2")
-        hung.kill()
-        producer.flush()
+        values, lines = self.overtake(1)
         self.assertTrue(any("BaseSeq 2) encountered error: Broker: Not enough" in line for line in lines), lines)
-        self.assertEqual(self.connect(nodes[0]).values("p"), [b"0", b"1", b"2"])
+        self.assertEqual(values, [b"0", b"1", b"2"])
+
+
+class FirstBatch(Overtaking):
+    def test_it_is_not_lost(self):
+        values, _ = self.overtake(0)
+        self.assertEqual(values, [b"0", b"1"], "the first batch is lost")
 
 
 if __name__ == "__main__":
