@@ -37,6 +37,7 @@ is its content after unpacking. Five rules decide what is sent:
   Logs can share a banner, so a file that is written anew under another log's name replaces no deleted file of under 64 KiB.
   The command then mentions that lines may be repeated.
 . A copy is not sent: an archive, a _.tmp_, _.bak_, _.backup_ or _~_, or a rotation whose text is only the start of another file.
+  A file with only a banner looks the same, so the command names a copy once, unless it is the archive of a rotation.
 . Any other file is sent from its start. It joins the topic of a log file if it has that name with _.N_, _.old_ or a date after
   it, or a date before the extension; the rotations of svlogd, multilog and s6-log join _current_. Such a file, or its archive,
   needs no argument, unless it is from before the first start. All others get topics of their own, if an argument matches them.
@@ -145,6 +146,10 @@ The manual's page _limits.md_ has those that ordinary use can meet. These are ra
   Create logs with *touch -a*, which is not reported, or leave the file out with *--exclude*.
 - A short file that was replaced is reported, because it may be the service's next file with the same banner. Keep its rotations
   beside it.
+- A log that has the same lines each day should be rotated by renaming. After a truncation, its rotation can look like a backup,
+  which is reported and not sent.
+- A snapshot under a rotation's name, such as _app.log.old_, is sent too if no run has seen it before its original was packed or
+  copied. The command mentions that, unless the snapshot has only one line. End the names of snapshots in _.bak_.
 - An edit can be noticed late. A file of over 64 KiB that has also grown is compared in full only when it has doubled, is rotated
   or is idle for a day. So append corrections.
 - The hidden topics _copy:ledger.\*.record_ stay after a copied topic is deleted, because the command has no right to delete them.

@@ -108,7 +108,12 @@ static bool may_be_original(const struct planner *planner, const struct spot *co
     /* Without a birth time, nothing shows since when a file that is still written has been there. */
     const bool was_before =
         earliest_ns(status) <= earliest_ns(&copy->file->status) || (status->born_ns == 0 && !is_packed);
-    const bool is_in_use = original->tie.kin != KIN_ROTATED || is_deleted(original);
+    const bool is_rotation =
+        original->tie.kin == KIN_ROTATED || (original->tie.kin == KIN_DISTANT && !name_is_temporary(path_of(original)));
+    /* A snapshot is made while its original is written. A single line may be the banner of the log's next file. */
+    const bool was_written_since = status->born_ns != 0 && status->modified_ns > copy->file->status.modified_ns &&
+                                   copy->file->status.size > text->mark.start + text->mark.first_bytes;
+    const bool is_in_use = !is_rotation || is_deleted(original) || was_written_since;
 
     if (is_spare(copy))
         return true;

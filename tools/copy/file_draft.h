@@ -19,7 +19,7 @@ struct spot {
     struct draft *owner; /* the log in which it has a row, or null */
     size_t row;
     bool is_matched;
-    bool has_same_bytes; /* it is short, and has a later time than its row but no other text */
+    bool has_same_bytes; /* it has a later time than its row but no other text */
 };
 
 /* The same for one log. A row that is dropped has the serial 0 until the end, and so has a new one with a file. */
@@ -92,6 +92,14 @@ static inline enum row_state state_of(const struct planner *planner, const struc
 static inline bool is_deleted(const struct spot *spot)
 {
     return spot->file->names->is_former;
+}
+
+/* A file that was truncated is not gone. */
+static inline bool is_gone(const struct planner *planner, const struct ledger_row *row)
+{
+    const struct listed_file *own = file_listing_find(planner->input->listing, row->id);
+
+    return own == nullptr || own->names->is_former;
 }
 
 static inline bool is_young(const struct planner *planner, const struct spot *spot)

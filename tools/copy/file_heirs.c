@@ -57,7 +57,7 @@ static bool still_fits(struct planner *planner, struct draft *draft, struct ledg
         return true;
     spot->has_same_bytes = row->state <= ROW_IDLE && status->size == row->size &&
                            status->modified_ns > row->modified_ns && text.mark.offset == status->size &&
-                           status->size < FILE_SHORT_BYTES && row->mark.has_sum;
+                           row->mark.has_sum;
     row->state = has_grown ? MIN(row->state, ROW_ROTATED) : row->state;
     draft_stamp(row, spot, &text.mark);
     return true;
@@ -123,14 +123,6 @@ static bool is_overtaken(const struct draft *draft, const struct ledger_row *row
            (has_time ? earliest_ns(status) <= row->modified_ns : !is_old(draft, copy));
 }
 
-/* A file that was truncated is not gone. */
-static bool is_gone(const struct planner *planner, const struct ledger_row *row)
-{
-    const struct listed_file *own = file_listing_find(planner->input->listing, row->id);
-
-    return own == nullptr || own->names->is_former;
-}
-
 /*
  * A file with only a banner can be deleted just when another log appears that has the same banner. A file that was
  * mirrored, or moved from another disk, differs from a new log: it has kept a time from before it was made.
@@ -149,8 +141,12 @@ static bool may_inherit(const struct planner *planner, const struct draft *draft
 {
     const struct file_status *status = &spot->file->status;
     const bool is_related = is_tied(planner, spot, draft);
-    const bool is_of_other_log = spot->tie.kin > KIN_DISTANT &&
-                                 planner->drafts[spot->tie.log].log->standing != LOG_NEW && !is_bare_archive(spot) &&
+    const struct ledger_log *other = planner->drafts[spot->tie.log].log;
+    /* An olddir below one log can also have the rotations of a namesake. */
+    const bool names_other_log =
+        spot->tie.kin > KIN_DISTANT ||
+        (spot->tie.kin == KIN_DISTANT && strcmp(basename(other->path), basename(draft->log->path)) != 0);
+    const bool is_of_other_log = names_other_log && other->standing != LOG_NEW && !is_bare_archive(spot) &&
                                  !(name_is_temporary(draft->log->path) && spot->tie.kin == KIN_ROTATED);
     const bool was_its_file = row->state <= ROW_IDLE && row->gone_s == 0 && draft->log->standing == LOG_OURS;
 
@@ -286,6 +282,7 @@ enum rank : uint8_t {
     RANK_PUT_ASIDE, /* if logrotate's backup took the row, the archive that was made in its stead would be sent again */
     RANK_TEMPORARY, /* renamecopy's NAME.tmp has later lines than any rotation, but a copy may have a later time */
     RANK_LIVE,
+    RANK_COPY, /* if a snapshot took the row, the file that has its lines too would be sent in full */
     RANK_COUNT
 };
 
@@ -295,7 +292,9 @@ static enum rank rank_of(const struct draft *draft, const struct spot *spot)
         return RANK_LIVE;
     if (file_name_is_put_aside(path_of(spot)))
         return RANK_PUT_ASIDE;
-    return name_is_temporary(path_of(spot)) ? RANK_TEMPORARY : RANK_ROTATED;
+    if (name_is_temporary(path_of(spot)))
+        return RANK_TEMPORARY;
+    return spot->owner != nullptr ? RANK_COPY : RANK_ROTATED;
 }
 
 /* The longest row chooses first, because a file that fits it may fit a shorter one too. Each takes the oldest file. */
@@ -336,8 +335,8 @@ void draft_find_heirs(struct planner *planner, struct draft *draft)
         struct ledger_row *row = row_of(live);
         const struct ledger_row *before = &draft->log->rows[MIN(live->row, draft->log->row_count - 1)];
 
-        if (row->serial != 0 && row->mark.first_bytes > 0 && before->mark.offset < FILE_SMALL_BYTES && is_free(copy) &&
-            live->file->status.modified_ns != before->modified_ns && !is_old(draft, copy) &&
+        if (row->serial != 0 && row->mark.first_bytes > 0 && before->mark.offset < FILE_SMALL_BYTES &&
+            copy->owner == nullptr && live->file->status.modified_ns != before->modified_ns && !is_old(draft, copy) &&
             copy->file->status.changed_ns + ROTATION_NS >= before->modified_ns &&
             planner->texts->compare(copy->file, before, true).fit == FILE_FITS &&
             !draft_is_start_of(planner, draft, copy, live)) {

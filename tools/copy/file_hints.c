@@ -1,8 +1,11 @@
 /*
- * file_hints.c - losses at which the files only hint. A history without a loss can leave the same files, so these are
- * mentioned and fail no run.
+ * file_hints.c - losses and repeats at which the files only hint. A history without them can leave the same files, so
+ * these are mentioned and fail no run.
  */
 #include "tools/copy/file_draft.h"
+
+constexpr uint64_t SAMPLE_LINES = 64; /* more than a banner has */
+constexpr size_t NEIGHBOURS = 3;      /* with the same first line, that are compared with a file on either side */
 
 /* `index` is that of a row of the ledger, and the plan has the same row there. */
 static bool has_just_gone(const struct draft *draft, size_t index)
@@ -71,8 +74,91 @@ static void hint_at_expiry(struct planner *planner, struct draft *draft)
         draft_report(planner, draft, REPORT_OLDEST_ROTATION, heir, (struct file_text){});
 }
 
+static bool is_unsent(const struct ledger_row *row)
+{
+    return row->serial == 0 && !row->is_finished;
+}
+
+/* One line is taken for a banner. The sample spares reading two files in full that only share a longer one. */
+static bool may_be_snapshot(struct planner *planner, struct draft *draft, const struct spot *copy,
+                            const struct spot *original)
+{
+    const struct file_mark start = planner->texts->start(copy->file).mark;
+    const struct file_mark sample =
+        planner->texts->compare(copy->file, &(struct ledger_row){.mark = start, .uncounted = SAMPLE_LINES}, false).mark;
+
+    return sample.offset > start.start + start.first_bytes &&
+           planner->texts->compare(original->file, &(struct ledger_row){.mark = sample}, false).fit == FILE_FITS &&
+           draft_is_start_of(planner, draft, copy, original);
+}
+
+/* As by rsync. After a rotation, a live file that begins like the last one only shows a quiet day. */
+static bool is_live_replaced(const struct planner *planner, const struct draft *draft)
+{
+    for (size_t i = 0; i < draft->log->row_count; i++) {
+        const struct ledger_row *before = &draft->log->rows[i];
+        const struct ledger_row *row = &draft->plan->rows[i];
+
+        if (before->state <= ROW_IDLE && row->file != 0 && is_gone(planner, before) &&
+            !name_is_packed(path_of(spot_of(planner, row))))
+            return true;
+    }
+    return false;
+}
+
+static const struct spot *spot_at(const struct planner *planner, const struct listed_file *const *file)
+{
+    return &planner->spots[(*file)->number - 1];
+}
+
+/* By their first lines, and then by their times. */
+static int compare_files(const void *a, const void *b, void *planner)
+{
+    const struct ledger_row *left = row_of(spot_at(planner, a));
+    const struct ledger_row *right = row_of(spot_at(planner, b));
+
+    if (left->mark.first_sum != right->mark.first_sum)
+        return left->mark.first_sum < right->mark.first_sum ? -1 : 1;
+    return (left->modified_ns > right->modified_ns) - (left->modified_ns < right->modified_ns);
+}
+
+static void hint_at_snapshot(struct planner *planner, struct draft *draft, const struct spot *copy,
+                             const struct spot *original)
+{
+    if (row_of(copy)->mark.first_sum == row_of(original)->mark.first_sum &&
+        (is_unsent(row_of(copy)) || is_unsent(row_of(original))) && may_be_snapshot(planner, draft, copy, original))
+        draft_report(planner, draft, REPORT_SNAPSHOT, copy, (struct file_text){});
+}
+
+/* Once its original is packed or copied, no time shows that a snapshot is one, so both are sent. */
+static void hint_at_snapshots(struct planner *planner, struct draft *draft)
+{
+    const struct listed_file **const files = planner->sorted;
+    const bool takes_live = is_live_replaced(planner, draft);
+    bool has_unsent = false;
+    size_t count = 0;
+
+    for (const struct ledger_row *row = draft->plan->rows; row < draft->plan->rows + draft->plan->row_count; row++) {
+        if (row->file != 0 && row->state <= ROW_ROTATED && row->mark.first_bytes > 0 &&
+            (takes_live || spot_of(planner, row) != draft->live)) {
+            files[count++] = spot_of(planner, row)->file;
+            has_unsent |= is_unsent(row);
+        }
+    }
+    if (!has_unsent)
+        return;
+    qsort_r(files, count, sizeof *files, compare_files, planner);
+    for (size_t i = 0; i < count; i++) {
+        for (size_t k = i + 1; k < count && k <= i + NEIGHBOURS; k++) {
+            hint_at_snapshot(planner, draft, spot_at(planner, &files[i]), spot_at(planner, &files[k]));
+            hint_at_snapshot(planner, draft, spot_at(planner, &files[k]), spot_at(planner, &files[i]));
+        }
+    }
+}
+
 void draft_give_hints(struct planner *planner, struct draft *draft)
 {
+    hint_at_snapshots(planner, draft);
     if (draft->log->standing != LOG_OURS || draft->log->old_shape != 0 || planner->has_failed)
         return;
     hint_at_late_lines(planner, draft);

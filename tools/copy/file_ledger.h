@@ -218,6 +218,9 @@ enum report_kind : uint8_t {
     REPORT_HOLE,
     REPORT_OLDEST_ROTATION,
     REPORT_NEW_OR_COPY,
+    REPORT_COPY,
+    REPORT_SNAPSHOT,
+    REPORT_TOUCHED,
     REPORT_GONE, /* this and all after it fail a single run */
     REPORT_REWRITTEN,
     REPORT_STILL_EMPTY, /* but with a new time */

@@ -10,7 +10,33 @@ constexpr uint64_t GONE_S = 600;                   /* for which a row outlives i
 constexpr uint64_t ALL_GONE_S = 7 * 86'400;        /* if no file of the log can be read, as on a disk that is away */
 constexpr unsigned RETRIES_MAX = 4;                /* of a listing, so that a log that keeps changing is sent too */
 
+static bool is_in_directory_of(const char *path, const char *other, bool may_be_below)
+{
+    const size_t bytes = (size_t)(basename(other) - other);
+
+    return strncmp(path, other, bytes) == 0 && (may_be_below || strchr(path + bytes, '/') == nullptr);
+}
+
 /* ---- rule 3: a copy waits while its original exists ---- */
+
+/*
+ * A file that has only a banner, or only lines that a job prints each time, looks like a copy too. So a copy is named,
+ * unless it is the archive of the rotation beside it.
+ */
+static void report_copy(struct planner *planner, const struct spot *copy, const struct spot *original,
+                        struct file_text end)
+{
+    const bool is_of_live = original->tie.kin == KIN_LIVE;
+    const bool is_its_archive = !is_of_live && file_names_are_alike(path_of(copy), path_of(original)) &&
+                                is_in_directory_of(path_of(copy), path_of(original), false);
+    const bool may_be_truncated = is_of_live && is_tied(planner, copy, original->owner) && !is_spare(copy) &&
+                                  original->file->status.modified_ns > copy->file->status.changed_ns;
+
+    if (end.mark.first_bytes == 0 || is_its_archive)
+        return;
+    draft_report(planner, original->owner,
+                 may_be_truncated && end.mark.offset < FILE_SHORT_BYTES ? REPORT_SHORT_COPY : REPORT_COPY, copy, end);
+}
 
 /* True if the file is a copy. Once it is complete it gets a row, so that it is not sent after its original is gone. */
 static bool waits_as_copy(struct planner *planner, struct draft *draft, struct spot *spot, struct draft *near,
@@ -44,12 +70,11 @@ static bool waits_as_copy(struct planner *planner, struct draft *draft, struct s
     const struct ledger_row *row = row_of(original);
     /* Until the original has sent these lines, the copy may be all that is left of them in a moment. */
     const bool is_sent = row->mark.offset >= end.mark.offset || !row_has_work(row, original->file);
-    original->owner->plan->is_unsure |= !is_sent && row->serial == 0;
+    const bool has_grown = !planner->input->follows && row->size != original->file->status.size;
+    original->owner->plan->is_unsure |= !is_sent && (row->serial == 0 || has_grown);
     if (end.error != 0 || !is_sent)
         return true;
-    if (!looks_like_copy && end.mark.first_bytes > 0 && end.mark.offset < FILE_SHORT_BYTES &&
-        original->file->status.modified_ns > spot->file->status.changed_ns && original->tie.kin == KIN_LIVE)
-        draft_report(planner, original->owner, REPORT_SHORT_COPY, spot, end);
+    report_copy(planner, spot, original, end);
     (void)draft_add_row(planner, original->owner, spot, ROW_COPY, &end.mark);
     return true;
 }
@@ -81,6 +106,13 @@ static void admit(struct planner *planner, struct spot *spot, const struct file_
     const struct file_tie tie = is_apart ? ties->apart : ties->near;
     struct draft *draft = tie.kin != KIN_NONE ? &planner->drafts[tie.log] : nullptr;
 
+    /* A log that was truncated and has the same lines again only seems calm, so its copy is named there too. */
+    if (draft == nullptr && !is_scratch) {
+        const struct file_text text = planner->texts->start(spot->file);
+
+        if (is_answer(near, &text) && text.kind == FILE_IS_TEXT)
+            (void)waits_as_copy(planner, near, spot, near, &text);
+    }
     if (draft == nullptr || near->log->standing == LOG_UNREAD || draft->log->standing == LOG_UNREAD ||
         (draft->log->standing == LOG_NEW && planner->has_unread_log))
         return;
@@ -258,13 +290,6 @@ static void judge_missing(struct planner *planner, struct draft *draft, struct l
         draft_drop(planner, row);
 }
 
-static bool is_in_directory_of(const char *path, const char *other, bool may_be_below)
-{
-    const size_t bytes = (size_t)(basename(other) - other);
-
-    return strncmp(path, other, bytes) == 0 && (may_be_below || strchr(path + bytes, '/') == nullptr);
-}
-
 /*
  * The log's file has got a name that no rule knows, so a file that has appeared beside it may be a rotation too. If it
  * has gone to a directory below the log's, the next one may have gone to another.
@@ -306,7 +331,8 @@ static void judge_present(struct planner *planner, struct draft *draft, struct l
     if (spot->has_same_bytes && !is_new(row)) {
         /* A write sets the time before the size. */
         draft->has_doubt = true;
-        draft_report(planner, draft, REPORT_SAME_BYTES, spot, (struct file_text){.mark = row->mark});
+        draft_report(planner, draft, status->size < FILE_SHORT_BYTES ? REPORT_SAME_BYTES : REPORT_TOUCHED, spot,
+                     (struct file_text){.mark = row->mark});
     }
     if (is_deleted(spot) && row_has_work(row, spot->file)) {
         draft->plan->is_unsure = true;
@@ -454,7 +480,8 @@ static void end_draft(struct draft *draft)
         hold(draft);
     plan->is_held |= draft->log->standing == LOG_UNREAD;
     plan->notes.retries = plan->lacks_listing ? draft->log->notes.retries + 1 : 0;
-    plan->notes.needs_search = draft->needs_whole_listing || (plan->is_held && draft->log->notes.needs_search);
+    plan->notes.needs_search =
+        draft->needs_whole_listing || ((plan->is_held || plan->is_unsure) && draft->log->notes.needs_search);
     plan->notes.doubt_ns = plan->is_held ? plan->notes.doubt_ns : 0;
 }
 

@@ -82,6 +82,12 @@ void file_tell_report(struct route *route, const struct plan_report *report)
                                    "one has expired, lines may be missing, so keep more rotations",
         [REPORT_NEW_OR_COPY] = "begins like a file that is gone, and is copied from its start; if it is a copy of that "
                                "file, lines may be repeated, so move logs with `mv` or `cp -p`",
+        [REPORT_COPY] = "is taken for a copy and is not sent, because a file of this log begins with all its lines; if "
+                        "it is no copy, send it with another --into",
+        [REPORT_SNAPSHOT] = "has only lines with which another rotation begins, and both are sent; if it is a copy, "
+                            "lines are repeated, so end the names of copies in .bak",
+        [REPORT_TOUCHED] = "has a new time and no new lines; if it was written again with the same bytes, those are "
+                           "missing, so append to a log",
         [REPORT_REWRITTEN] =
             "it was rewritten or replaced, and no other file has its lines; the new text is copied from "
             "its start, so lines may also be repeated",

@@ -16,7 +16,8 @@ if with_network
 endif
 
 if get_option('mount')
-  foreach name, suite : {'once': 'programs', 'names': 'programs', 'files': 'programs', 'files_ledger': 'programs', 'files_banner': 'programs'} \
+  foreach name, suite : {'once': 'programs', 'names': 'programs', 'files': 'programs', 'files_ledger': 'programs'} \
+      + {'files_banner': 'programs', 'files_alike': 'programs'} \
       + {'files_unseen': ['programs', 'long']} \
       + (with_network ? {'follow': 'programs', 'waiting': ['programs', 'long'], 'states': ['programs', 'long']} : {}) \
       + (have_cluster ? {'cluster': ['programs', 'long']} : {})

@@ -5,7 +5,8 @@
  * between the listings of the logs' directory and of their olddir. The files are memfds with made-up names, identities
  * and times, and the real reader reads them. The sender stops after any number of lines, and may then leave them
  * uncounted, as after a kill. In the end each log's topic must have its lines once and in order, no other topic may
- * exist, and nothing may have been reported. A second test destroys unsent lines, and wants a report.
+ * exist, and nothing may have been reported. Three more tests only want a report for each error. They destroy unsent
+ * lines, make all lines of a log equal, or save snapshots under the names of rotations.
  *
  * An argument gives the number of episodes.
  */
@@ -45,6 +46,8 @@ enum way {
     WAYS
 };
 
+enum hardship { NO_HARDSHIP, EQUAL_LINES, SNAPSHOTS };
+
 struct disk_file {
     struct source_file source;
     char path[PATH_BYTES]; /* "" once it is deleted */
@@ -58,14 +61,17 @@ struct writer {
     unsigned rotations;
     struct disk_file *open, *old, *copy;
     struct buffer written;
+    bool is_reported; /* since its topic was last seen to be right */
 };
 
 static struct world {
+    uint64_t seed;
     struct random_source random;
     uint64_t now_ns;
     uint64_t olddir_ns; /* when a name in it has last changed */
     bool matches_all;   /* the argument is the directory, and not the logs' names */
     bool follows;
+    enum hardship hardship;
     bool has_expired; /* rotations were deleted */
     bool has_births;  /* otherwise a new file of another log may get the identity of the last deleted one */
     uint64_t free_id;
@@ -187,8 +193,10 @@ static void write_lines(struct writer *writer, struct disk_file *file)
 
     if (writer->has_banner && status_of(file)->size == 0)
         put(writer, file, "time,value\n", strlen("time,value\n"));
-    for (uint64_t count = chance(10) ? 400 : random_between(&world.random, 1, 3); count > 0; count--)
-        buffer_printf(&text, "%s %zu\n", writer->path, writer->written.length + text.length);
+    for (uint64_t count = chance(10) ? 400 : random_between(&world.random, 1, 3); count > 0; count--) {
+        buffer_printf(&text, "%s %zu\n", writer->path,
+                      world.hardship == EQUAL_LINES ? 0 : writer->written.length + text.length);
+    }
     put(writer, file, text.chars, text.length);
     buffer_free(&text);
 }
@@ -279,12 +287,25 @@ static bool rotate_by_name(struct writer *writer, unsigned step)
     return step == 5;
 }
 
+/* A snapshot of a single line counts as a rotation with only a banner, so the file gets two lines first. */
+static void save_snapshot(struct writer *writer)
+{
+    write_lines(writer, writer->open);
+    write_lines(writer, writer->open);
+    struct disk_file *snapshot = create("");
+    copy(writer->open, snapshot, false, true);
+    name(snapshot, "%s.%zu", writer->path, 20'270'000 + world.file_count);
+    world.now_ns += FILE_REST_NS;
+}
+
 static void take_step(struct writer *writer)
 {
     const bool copies = writer->way == TRUNCATE || writer->way == TRUNCATE_PACK || writer->way == TRUNCATE_OLDDIR ||
                         writer->way == RSYNC;
 
     world.actor = writer;
+    if (world.hardship == SNAPSHOTS && writer->step == 0 && chance(5))
+        save_snapshot(writer);
     /* What is written between the end of a copy and the truncation is in no file. */
     if ((writer->step != 3 || !copies) && chance(writer->step == 0 ? 70 : 30)) {
         write_lines(writer, writer->open);
@@ -418,6 +439,8 @@ static bool look_once(bool may_stop, bool is_torn)
             report->kind == REPORT_SAME_BANNER && report->log < WRITERS && world.writers[report->log].way == RSYNC;
         const bool is_hint = report->kind == REPORT_WRITER_STAYED || report->kind == REPORT_OLDEST_ROTATION;
 
+        if (!plan.logs[report->log].is_held && report->log < WRITERS)
+            world.writers[report->log].is_reported = true;
         if (!plan.logs[report->log].is_held && !is_fair && !(is_hint && world.has_expired)) {
             world.reports++;
             world.last_report = *report;
@@ -456,6 +479,18 @@ static void look(bool may_stop)
     }
 }
 
+static void run_until_stopped(void)
+{
+    look(true);
+}
+
+/* A copy gets its row from the plan after the one that has sent its original. */
+static void run_to_end(void)
+{
+    look(false);
+    look(false);
+}
+
 /* ---- episodes ---- */
 
 static void settle(void)
@@ -468,9 +503,18 @@ static void settle(void)
         world.now_ns += 2 * FILE_REST_NS;
         look(false);
     }
+    for (size_t i = 0; i < WRITERS; i++) {
+        struct writer *writer = &world.writers[i];
+
+        if (world.topics[i].length == writer->written.length)
+            writer->is_reported = false;
+        else if (!writer->is_reported)
+            fail_msg("seed %ju: %s, rotated in way %d, has %zu bytes for %zu, and no report", (uintmax_t)world.seed,
+                     writer->path, writer->way, world.topics[i].length, writer->written.length);
+    }
 }
 
-static void run_episode(uint64_t seed)
+static void run_episode(uint64_t seed, enum hardship hardship)
 {
     static const char *const paths[WRITERS] = {"/l/web.8001.log", "/l/web.8002.log", "/l/web.log"};
 
@@ -482,7 +526,7 @@ static void run_episode(uint64_t seed)
         free((void *)world.logs[i].rows);
         buffer_free(&world.topics[i]);
     }
-    world = (struct world){{seed}, UINT64_C(1'800'000'000) * FILE_SECOND_NS};
+    world = (struct world){seed, {seed}, UINT64_C(1'800'000'000) * FILE_SECOND_NS, .hardship = hardship};
     world.matches_all = chance(50);
     world.follows = chance(50);
     world.has_births = chance(70);
@@ -502,7 +546,7 @@ static void run_episode(uint64_t seed)
     for (unsigned i = 0; i < STEPS; i++) {
         take_step(&world.writers[random_below(&world.random, WRITERS)]);
         if (chance(look_percent))
-            look(true);
+            (hardship == SNAPSHOTS ? run_to_end : run_until_stopped)();
         if (chance(3))
             settle();
     }
@@ -512,7 +556,7 @@ static void run_episode(uint64_t seed)
 static void each_line_arrives_once_and_in_order([[maybe_unused]] void **state)
 {
     for (uint64_t seed = first_seed; seed < first_seed + episodes; seed++) {
-        run_episode(seed);
+        run_episode(seed, NO_HARDSHIP);
         for (size_t i = 0; i < world.log_count; i++) {
             const struct buffer *wanted = i < WRITERS ? &world.writers[i].written : &(struct buffer){};
             const struct buffer *got = &world.topics[i];
@@ -529,10 +573,22 @@ static void each_line_arrives_once_and_in_order([[maybe_unused]] void **state)
     }
 }
 
+static void equal_lines_arrive_or_are_reported([[maybe_unused]] void **state)
+{
+    for (uint64_t seed = first_seed; seed < first_seed + episodes / 2; seed++)
+        run_episode(seed, EQUAL_LINES);
+}
+
+static void snapshots_are_left_out_or_reported([[maybe_unused]] void **state)
+{
+    for (uint64_t seed = first_seed; seed < first_seed + episodes / 3; seed++)
+        run_episode(seed, SNAPSHOTS);
+}
+
 static void each_loss_is_reported([[maybe_unused]] void **state)
 {
     for (uint64_t seed = first_seed; seed < first_seed + episodes / 3; seed++) {
-        run_episode(seed);
+        run_episode(seed, NO_HARDSHIP);
         struct writer *writer = &world.writers[0];
         write_lines(writer, writer->open);
         settle();
@@ -548,7 +604,7 @@ static void each_loss_is_reported([[maybe_unused]] void **state)
 
 static void rows_leave_with_their_files([[maybe_unused]] void **state)
 {
-    run_episode(first_seed);
+    run_episode(first_seed, NO_HARDSHIP);
     world.has_expired = true;
     for (struct disk_file *file = world.files; file < world.files + world.file_count; file++) {
         if (file != world.writers[0].open && file != world.writers[1].open && file != world.writers[2].open)
@@ -564,9 +620,10 @@ static void rows_leave_with_their_files([[maybe_unused]] void **state)
 
 int main(int argc, char **argv)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(each_line_arrives_once_and_in_order),
-                                       cmocka_unit_test(each_loss_is_reported),
-                                       cmocka_unit_test(rows_leave_with_their_files)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(each_line_arrives_once_and_in_order), cmocka_unit_test(equal_lines_arrive_or_are_reported),
+        cmocka_unit_test(snapshots_are_left_out_or_reported), cmocka_unit_test(each_loss_is_reported),
+        cmocka_unit_test(rows_leave_with_their_files)};
 
     episodes = argc > 1 ? strtoull(argv[1], nullptr, 10) : episodes;
     first_seed = test_seed();

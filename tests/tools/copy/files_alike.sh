@@ -1,0 +1,157 @@
+#!/bin/bash
+# walrus copy --files when one file has only lines with which another begins. It may be a copy, or a file of its own.
+# shellcheck source=tests/fs/lib.sh
+# shellcheck disable=SC2317 # rotations are called by name
+. "$(dirname "$0")/../../fs/lib.sh"
+# shellcheck source=tests/tools/copy/files_lib.sh
+. "$(dirname "$0")/files_lib.sh"
+
+# The clock of files may tick only every few milliseconds.
+put() { sleep 0.02; printf '%s\n' "${@:2}" >>"$into/$1"; }
+is_quiet() { expect "what the copy of $into said" "" "$(<said)"; }
+renamed() { mv "$into"/app.log{,.1}; }
+packed() { renamed; gzip "$into/app.log.1"; }
+truncated() { cp "$into"/app.log{,.1}; : >"$into/app.log"; }
+
+# ---- a file that is left out as a copy is named once, and the remedy works
+begin others
+put a.log banner 1
+copy others
+put c.log banner
+gzip others/c.log
+cp others/a.log others/d.log.bak
+copy others
+said "a.log: '.*/c.log.gz' is taken for a copy.*another --into"
+said "a.log: '.*/d.log.bak' is taken for a copy"
+lists a.log
+copy others
+is_quiet
+into=remedy
+copy others/c.log.gz
+has c.log banner
+
+# ---- a rotation's own archive is not named
+begin kept
+put app.log 1 2
+copy kept
+renamed
+gzip -k kept/app.log.1
+put app.log 3
+copy kept
+is_quiet
+has app.log "1 2 3"
+
+# ---- a truncated log has the same lines again, so its archive looks like a backup, also in a directory below
+for place in . old; do
+    begin "again-${place/./beside}"
+    mkdir "$into/old"
+    put app.log started
+    copy "$into/app.log"
+    gzip <"$into/app.log" >"$into/$place/app.log.1.gz"
+    : >"$into/app.log"
+    put app.log started more
+    ends 65 "$into/app.log"
+    said "app.log.1.gz' is taken for a backup"
+done
+
+# ---- that is mentioned however long the log is
+begin spinning
+yes refused | head -n 20000 >spinning/app.log
+copy spinning
+truncated
+yes refused | head -n 30000 >>spinning/app.log
+copy spinning
+said "app.log.1' is taken for a copy"
+
+# ---- a longer log that is written again with the same bytes is mentioned
+begin rewritten
+put app.log $(seq 1000)
+copy rewritten
+: >rewritten/app.log
+put app.log $(seq 1000)
+copy rewritten
+said "app.log' has a new time and no new lines"
+copy rewritten
+is_quiet
+
+# ---- rotations in an olddir may have the same lines each day
+begin daily
+mkdir daily/old
+put app.log "done"
+copy daily/app.log
+for day in 1 2 3; do
+    mv daily/app.log daily/old/app.log-2027010$day
+    put app.log "done"
+done
+copy daily/app.log
+has app.log "done done done done"
+
+# ---- a rotation with only a banner expires, and an unseen one of another log has that banner
+begin expiry
+mkdir expiry/old
+put a.log banner
+put b.log banner 1
+copy expiry
+mv expiry/{a.log,old/a.log.1}
+put a.log banner a
+copy expiry
+rm expiry/old/a.log.1
+for round in 2 3; do
+    mv expiry/{b.log,old/b.log-2027010$round}
+    put b.log banner $round
+done
+copy expiry
+has a.log "banner banner a"
+has b.log "banner 1 banner 2 banner 3"
+
+# ---- a snapshot has a rotation's name, and a run has seen it before the log is rotated
+for way in renamed packed truncated; do
+    for later in "" 3; do
+        begin "seen-$way$later"
+        put app.log 1
+        copy "$into"
+        put app.log 2
+        cp "$into"/app.log{,.old}
+        # A run waits for a file that has changed within a second, and would then look again anyway.
+        sleep 1.1
+        [ -z "$later" ] || put app.log "$later"
+        # A short log that was written after its copy may have been truncated.
+        ends $((${#later} ? 65 : 0)) "$into"
+        put app.log 4
+        $way
+        put app.log 5
+        copy "$into"
+        has app.log "1 2 ${later:+3 }4 5"
+    done
+done
+
+# ---- no run has seen it. The times show what it is while its original is a plain file; otherwise it is sent and named
+for way in renamed packed truncated; do
+    begin unseen-$way
+    put app.log 1 2
+    copy "$into"
+    cp "$into"/app.log{,.old}
+    put app.log 3
+    $way
+    put app.log 4
+    copy "$into"
+    if [ $way = renamed ]; then
+        has app.log "1 2 3 4"
+    else
+        said "app.log.old' has only lines with which another rotation begins.*repeated"
+        has app.log "1 2 1 2 3 4"
+    fi
+done
+
+# ---- a quiet day leaves a file with only a banner, which is no snapshot
+for way in renamed packed; do
+    begin quiet-$way
+    put app.log banner of three
+    copy "$into"
+    $way
+    put app.log banner of three 1
+    copy "$into"
+    is_quiet
+    has app.log "banner of three banner of three 1"
+done
+finish
