@@ -12,6 +12,12 @@
 #include "store/state/log_state.h"
 #include "store/write/announce.h"
 #include "store/write/derived.h"
+#include "store/write/producers.h"
+
+bool walrus_producer_is_known(const struct walrus_topic *topic, uint64_t producer_id)
+{
+    return producers_knows(topic, producer_id);
+}
 
 const struct walrus_announcer *walrus_announcer_use(const struct walrus_announcer *announcer)
 {

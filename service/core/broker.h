@@ -66,6 +66,9 @@ struct service_producer {
  */
 enum walrus_code service_producer_id(uint64_t *id, struct walrus_error *error);
 
+/* Whether the topic remembers the producer. It passes no barrier, and is false if the log does not answer. */
+bool service_producer_is_known(struct service_topic *topic, uint64_t id);
+
 /* One atomic batch. The struct must not move between service_batch_start() and service_batch_complete(). */
 struct service_batch {
     struct service_topic *topic;

@@ -711,6 +711,9 @@ static enum walrus_code local_query(struct service *service, struct query *query
     case QUERY_COPY_PLACE:
         walrus_copy_find(topic, query->row);
         return WALRUS_OK;
+    case QUERY_PRODUCER:
+        *(uint64_t *)query->row = walrus_producer_is_known(topic, query->start);
+        return WALRUS_OK;
     case QUERY_JOB_RULES:
         if (topic == NULL && query->cursor == NULL)
             return service_fail(error, WALRUS_E_INVALID, EINVAL, "cannot get the rules of jobs: no topic given");

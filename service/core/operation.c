@@ -281,6 +281,8 @@ static const struct operation_type operations[OPERATIONS_END] = {
                       RESULT_ROWS, .barrier = BARRIER_NAMES, &row_excerpt, READ_RULES(SURVEY, AVAILABLE)},
     READ(COPY_PLACE) = {"find the place of a copy", RIGHT_ANY, FIELD_TOPIC, RESULT_ROW, .barrier = BARRIER_NAMES,
                         &row_copy_place, READ_RULES(REACH, HANDLE)},
+    READ(PRODUCER) = {"look a producer up", RIGHT_ANY, FIELD_TOPIC | FIELD_START, RESULT_ROW, .row = &row_number,
+                      READ_RULES(REACH, HANDLE)},
     READ(JOB_RULES) = {"get the rules of jobs", RIGHT_ANY, FIELD_TOPIC | FIELD_CURSOR, RESULT_ROW,
                        FIELD_TOPIC | FIELD_CURSOR, .barrier = BARRIER_FIGURES, &row_job_rules,
                        READ_RULES(REACH, HANDLE)},

@@ -64,6 +64,7 @@ enum query_kind {
     QUERY_JOB_RULES = 56,   /* of a cursor, or of the group "default" on a topic; see job_rules.h */
     QUERY_LOGGED = 57,      /* see walrus_logged_find(); start: the sequence; count and id: the two times */
     QUERY_BUDGETS = 58,     /* see budgets.h */
+    QUERY_PRODUCER = 59,    /* start: its id; the row is 1 if the topic remembers it */
     QUERY_KIND_END
 };
 

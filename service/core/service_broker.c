@@ -90,6 +90,13 @@ enum walrus_code service_producer_id(uint64_t *id, struct walrus_error *error)
     return WALRUS_OK;
 }
 
+bool service_producer_is_known(struct service_topic *topic, uint64_t id)
+{
+    uint64_t is_known = 0;
+    struct query query = {QUERY_PRODUCER, .topic = topic, .start = id, .row = &is_known};
+    return service_query(topic->service, &query, READ_FRESH, &(struct walrus_error){}) == WALRUS_OK && is_known != 0;
+}
+
 /* ---- committed offsets ---- */
 
 struct commit_run {

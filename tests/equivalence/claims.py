@@ -70,6 +70,7 @@ WITHOUT_STEP = {name: reason for reason, names in {
     "only the next use of a file that was open during a rename causes it, on some set-ups": reads("TOPIC_LOCATE"),
     "only the metrics and the status page ask for it, and what a total keeps depends on when blocks are packed":
     reads("BUDGETS"),
+    "only the Kafka port of a cluster asks for it, when a producer comes back to a partition": reads("PRODUCER"),
     "only a call that is repeated with its id causes it, and no step waits for an answer": reads("CALL_FIND"),
     "only a pipe with a backlog reads like this, and any other than a local log gets ENTRIES": reads("LINES"),
     "no front end asks a daemon for it": changes("SYNC CURSOR_SET TOPIC_DELETE") + reads("CURSOR_LIST"),

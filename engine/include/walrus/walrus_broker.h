@@ -37,6 +37,9 @@ enum walrus_code walrus_topic_split_with(struct walrus_log *log, const char *nam
 
 /* ---- producers --------------------------------------------------------------------------------------------------- */
 
+/* Whether the topic remembers this producer. If not, walrus_append_once() accepts any number from it. */
+bool walrus_producer_is_known(const struct walrus_topic *topic, uint64_t producer_id);
+
 /* Where an append is about to put its entries in one topic. */
 struct walrus_append_place {
     uint64_t topic_id;

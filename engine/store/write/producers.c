@@ -179,6 +179,15 @@ enum walrus_code producers_admit(struct walrus_topic *topic, struct producer_tur
     return code;
 }
 
+bool producers_knows(const struct walrus_topic *topic, uint64_t producer_id)
+{
+    struct producer_table *table = topic->log->producers;
+    pthread_mutex_lock(&table->lock);
+    const bool is_known = find_locked(table, key_of(topic, producer_id)) != nullptr;
+    pthread_mutex_unlock(&table->lock);
+    return is_known;
+}
+
 void producers_note(struct walrus_topic *topic, struct producer_turn *turn, struct walrus_receipt receipt)
 {
     pthread_mutex_lock(&topic->log->producers->lock);

@@ -43,6 +43,9 @@ void producers_fini(struct producer_table *table);
 /* Checks the numbers of a batch that is about to be written. A repeat fails too, and says so. Needs append_lock. */
 enum walrus_code producers_admit(struct walrus_topic *topic, struct producer_turn *turn, struct walrus_error *error);
 
+/* Changes nothing, so that a replica may ask. A producer that the next append would forget counts as known. */
+bool producers_knows(const struct walrus_topic *topic, uint64_t producer_id);
+
 /* Remembers the batch, which is written. Needs append_lock. */
 void producers_note(struct walrus_topic *topic, struct producer_turn *turn, struct walrus_receipt receipt);
 

@@ -9,6 +9,9 @@
 /* No shorter than the life of an unused slot, so that a producer which has left and comes back gets a new wait. */
 static constexpr uint64_t GAP_WAIT_MS = 10000;
 
+/* The client needs only a moment to queue its first batch again. */
+static constexpr uint64_t STRANGER_WAIT_MS = 1000;
+
 static bool may_pass(enum kafka_error error)
 {
     return error == KAFKA_E_REQUEST_TIMED_OUT || error == KAFKA_E_STORAGE_ERROR ||
@@ -84,4 +87,15 @@ bool kafka_gaps_may_close(uint64_t *wait_end_ms, enum kafka_error error)
     if (*wait_end_ms == 0)
         *wait_end_ms = now_ms + GAP_WAIT_MS;
     return now_ms < *wait_end_ms;
+}
+
+bool kafka_gaps_delays_stranger(struct kafka_stranger *stranger, struct kafka_stream_place place)
+{
+    const uint64_t now_ms = monotonic_ms();
+    if (stranger->oldest.stream != place.stream)
+        *stranger = (struct kafka_stranger){place, now_ms + STRANGER_WAIT_MS};
+    if (is_after(place.number, stranger->oldest.number))
+        return true;
+    stranger->oldest = place;
+    return now_ms < stranger->wait_end_ms;
 }

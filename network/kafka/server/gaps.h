@@ -21,6 +21,12 @@ struct kafka_gaps {
     struct kafka_stream_place refused[KAFKA_GAPS_MAX]; /* for each stream with a gap, the last batch that failed */
 };
 
+/* A producer that a partition does not know, and that has not begun with the number 0. Starts zeroed. */
+struct kafka_stranger {
+    struct kafka_stream_place oldest; /* of the batches that it has sent */
+    uint64_t wait_end_ms;
+};
+
 struct kafka_stream_place kafka_gaps_place(struct walrus_slice topic, int32_t partition, struct walrus_slice records);
 
 /*
@@ -45,5 +51,12 @@ enum kafka_error kafka_make_error_retriable(struct kafka_gaps *gaps, enum kafka_
  * and starts as 0. Pass every outcome of that partition, because any other one ends the wait.
  */
 bool kafka_gaps_may_close(uint64_t *wait_end_ms, enum kafka_error error);
+
+/*
+ * For a cluster, where the producer's first batch may have failed at another node. The log would store this one, and
+ * the client would then count the first as stored too. True while this batch must be refused: for a second, and
+ * afterwards unless it is the oldest one. A producer that the log has forgotten then goes on.
+ */
+bool kafka_gaps_delays_stranger(struct kafka_stranger *stranger, struct kafka_stream_place place);
 
 #endif

@@ -192,6 +192,17 @@ static enum kafka_error append(struct produce *produce, struct kafka_slot *slot,
     return error == KAFKA_E_NONE ? start(produce, slot) : error;
 }
 
+/* Asks the log only about a slot's first batch of a producer. */
+static bool may_overtake_first_batch(const struct produce *produce, struct kafka_slot *slot,
+                                     struct walrus_slice records)
+{
+    uint64_t id = 0;
+    uint32_t number = 0;
+    return produce->client->shared->config.site.is_cluster && slot->known_stream != produce->place.stream &&
+           kafka_batch_peek_producer(records, &id, &number) && number != 0 &&
+           !service_producer_is_known(slot->topic, id) && kafka_gaps_delays_stranger(&slot->stranger, produce->place);
+}
+
 /* No batch starts behind one whose producer the log may not know, because the log could store only the later one. */
 static enum kafka_error append_in_order(struct produce *produce, struct kafka_wanted *wanted, int32_t partition,
                                         struct walrus_slice records)
@@ -211,6 +222,9 @@ static enum kafka_error append_in_order(struct produce *produce, struct kafka_wa
     bool may_lack_note = client->must_end && produce->place.stream != 0;
     if (kafka_gaps_is_early(&client->gaps, produce->place) || may_lack_note)
         error = KAFKA_E_NOT_ENOUGH_REPLICAS;
+    /* The slot keeps the order meanwhile. The connection has no room to note this for many partitions. */
+    if (error == KAFKA_E_NONE && slot != NULL && may_overtake_first_batch(produce, slot, records))
+        return KAFKA_E_NOT_ENOUGH_REPLICAS;
     if (error == KAFKA_E_NONE && slot != NULL)
         error = append(produce, slot, records);
     if (error == KAFKA_E_NONE)

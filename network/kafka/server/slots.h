@@ -23,6 +23,7 @@ struct kafka_slot {
     bool has_first_batch;  /* a batch of another stream has started */
     bool has_timed_out;    /* its last batch did */
     uint64_t gap_end_ms;   /* see kafka_gaps_may_close() */
+    struct kafka_stranger stranger;
     uint64_t used_ms;
     size_t batch_bytes_max;  /* max.message.bytes; see kafka_slot_read_limit() */
     uint64_t limit_until_ms; /* it is valid until then, */

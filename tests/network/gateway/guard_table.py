@@ -218,6 +218,7 @@ GUARDED = [
     Guard("TOPIC_EXTRAS", ANY_RIGHT, REACH, topic=TOPIC),
     Guard("TOPIC_RULE", ANY_RIGHT, REACH, topic=TOPIC, start=UNIQUE),
     Guard("JOB_RULES", ANY_RIGHT, REACH, topic=TOPIC),
+    Guard("PRODUCER", ANY_RIGHT, REACH, topic=TOPIC, start=7),
     Guard("COPY_PLACE", ANY_RIGHT, REACH, topic=TOPIC),
     Guard("TOPIC_UNIQUE", ANY_RIGHT, REACH, topic=TOPIC),
     Guard("TOPIC_SPACE", ANY_RIGHT, REACH, topic=TOPIC),

@@ -14,19 +14,13 @@ kafka_tests = {
   'and rsyslog': [files('test_clients.py'), 'Rsyslog'],
   'logins': [files('test_clients.py'), 'Logins'],
   'on a cluster': [files('test_clients.py'), 'Cluster'],
-  'at a new leader': [files('test_new_leader.py'), 'NewLeader'],
+  'at a new leader': [files('test_new_leader.py')],
   'on shards': [files('test_clients.py'), 'Shards'],
 }
 foreach name, arguments : kafka_tests
   test('kafka ' + name, debian_python, args: ['-B', arguments], env: kafka_environment,
     depends: [walrusfs, walrus_tool] + node_libraries, suite: name == 'clients' ? 'programs' : ['programs', 'long'], timeout: 300)
 endforeach
-# The log lets an unknown producer start at any number. If librdkafka repeats the first batch in the end, it is refused.
-known_bugs += {'the first Kafka batch is lost if its leader hangs': {
-  'command': [debian_python.full_path(), '-B', files('test_new_leader.py'), 'FirstBatch'],
-  'shows': 'the first batch is lost|rewound sequence number',
-  'suite': 'long', 'env': kafka_environment, 'depends': [walrusfs, walrus_tool] + node_libraries, 'timeout': 300,
-}}
 # A sanitizer's own memory would hide the server's.
 test('kafka memory', debian_python, args: ['-B', files('test_protocol.py'), 'Memory'], env: kafka_environment,
   depends: [walrusfs, walrus_tool], suite: ['plain', 'long'], timeout: 300)

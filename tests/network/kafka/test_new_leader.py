@@ -2,6 +2,7 @@
 import ctypes
 import sys
 import threading
+import time
 
 from kafka_rig import Case
 from kafka_wire import batch
@@ -50,7 +51,7 @@ class Producer:
         rdkafka.rd_kafka_destroy(self.handle)
 
 
-class Overtaking(Case):
+class NewLeader(Case):
     def overtake(self, number):
         """Makes librdkafka send the record after `number` first. Returns the partition's values, and the traces.
 
@@ -95,8 +96,6 @@ class Overtaking(Case):
         producer.flush()
         return self.connect(nodes[0]).values("p"), lines
 
-
-class NewLeader(Overtaking):
     def test_a_batch_that_overtakes_one_at_another_node_is_retried(self):
         old, new = map(self.connect, self.brokers("--write-timeout=60s")[:2])
 
@@ -114,11 +113,41 @@ class NewLeader(Overtaking):
         self.assertTrue(any("BaseSeq 2) encountered error: Broker: Not enough" in line for line in lines), lines)
         self.assertEqual(values, [b"0", b"1", b"2"])
 
-
-class FirstBatch(Overtaking):
-    def test_it_is_not_lost(self):
+    def test_the_first_batch_is_not_lost(self):
         values, _ = self.overtake(0)
-        self.assertEqual(values, [b"0", b"1"], "the first batch is lost")
+        self.assertEqual(values, [b"0", b"1"])
+
+    def test_only_an_unknown_producer_waits(self):
+        node = self.brokers("--write-timeout=60s")[0]
+        kafka = self.connect(node)
+
+        def send(connection, producer, number):
+            return connection.produce("t", batch(b"%d.%d" % (producer, number), producer=(producer, 0, number))).error
+        self.assertEqual(kafka.create("t").error, 0)
+        self.assertEqual([send(kafka, 7, number) for number in (1, 0, 1)], [RETRY, 0, 0])
+        self.assertEqual(send(self.connect(node), 7, 2), 0)
+
+        # The log may have forgotten this one. Its later batch stays behind, also at the end of the wait.
+        def is_accepted():
+            self.assertEqual(send(kafka, 8, 6), RETRY)
+            return send(kafka, 8, 5) == 0
+        self.assertEqual(send(kafka, 8, 5), RETRY)
+        time.sleep(1)
+        wait_until(is_accepted, "the producer may go on")
+        self.assertEqual(send(kafka, 8, 6), 0)
+        self.assertEqual(kafka.values("t"), [b"7.0", b"7.1", b"7.2", b"8.5", b"8.6"])
+
+    def test_a_forgotten_producer_goes_on_in_many_partitions(self):
+        node = self.brokers("--write-timeout=60s")[0]
+        kafka, waiting = self.connect(node), {f"t{number}" for number in range(40)}
+        for topic in waiting:
+            self.assertEqual(kafka.create(topic).error, 0)
+
+        def are_accepted():
+            waiting.difference_update([topic for topic in waiting
+                                       if kafka.produce(topic, batch(b"5", producer=(8, 0, 5))).error == 0])
+            return not waiting
+        wait_until(are_accepted, "each partition has the batch")
 
 
 if __name__ == "__main__":

@@ -109,6 +109,8 @@ void test_producers(void **state)
     OK(produce((struct service_producer){id, 1, 12}, "d", &sequence));
     for (int round = 0; round < 2; round++) {
         OK(produce((struct service_producer){id, 1, 10}, "bc", &sequence));
+        assert_true(service_producer_is_known(topic, id));
+        assert_false(service_producer_is_known(topic, other));
         assert_int_equal(sequence, 1);
         FAILS(SERVICE_E_OUT_OF_ORDER, produce((struct service_producer){id, 1, 14}, "x", &sequence));
         FAILS(SERVICE_E_FENCED, produce((struct service_producer){id, 0, 13}, "x", &sequence));
