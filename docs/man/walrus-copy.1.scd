@@ -150,6 +150,10 @@ The manual's page _limits.md_ has those that ordinary use can meet. These are ra
   which is reported and not sent.
 - A snapshot under a rotation's name, such as _app.log.old_, is sent too if no run has seen it before its original was packed or
   copied. The command mentions that, unless the snapshot has only one line. End the names of snapshots in _.bak_.
+- If an editor leaves _NAME~_ or _NAME.bak_, the log is sent again and the command mentions it. Only a log of 1 KiB or more to
+  which the editor has just added lines goes on where it was.
+- A link leads to one file at a time. If it has been switched twice between two runs, the file in between is sent only if its name
+  is that of a rotation of the link, or an argument matches it. The run reports that file.
 - An edit can be noticed late. A file of over 64 KiB that has also grown is compared in full only when it has doubled, is rotated
   or is idle for a day. So append corrections.
 - The hidden topics _copy:ledger.\*.record_ stay after a copied topic is deleted, because the command has no right to delete them.

@@ -1,5 +1,4 @@
-/* file_draft.h - a plan while it is being made. It is private to file_plan.c, file_heirs.c, file_hints.c and
- * file_draft.c. */
+/* file_draft.h - a plan while it is being made. It is private to the modules that make the plan. */
 #ifndef WALRUS_TOOLS_FILE_DRAFT_H
 #define WALRUS_TOOLS_FILE_DRAFT_H
 
@@ -68,6 +67,13 @@ static inline const char *path_of(const struct spot *spot)
     return spot->file->names->path;
 }
 
+static inline bool is_in_directory_of(const char *path, const char *other, bool may_be_below)
+{
+    const size_t bytes = (size_t)(basename(other) - other);
+
+    return strncmp(path, other, bytes) == 0 && (may_be_below || strchr(path + bytes, '/') == nullptr);
+}
+
 /* Whether a name of the file points to this log. */
 static inline bool is_tied(const struct planner *planner, const struct spot *spot, const struct draft *draft)
 {
@@ -128,13 +134,17 @@ static inline bool has_no_line_yet(const struct ledger_log *log)
     return log->row_count == 0 || (log->row_count == 1 && log->rows[0].mark.first_bytes == 0);
 }
 
+static inline bool is_backup(const struct spot *spot)
+{
+    return fnmatch("*.bak", path_of(spot), 0) == 0 || fnmatch("*~", path_of(spot), 0) == 0;
+}
+
 /* Whether its name says that it is made of another file. */
 static inline bool is_spare(const struct spot *spot)
 {
     const char *path = path_of(spot);
-    const bool is_backup = fnmatch("*.bak", path, 0) == 0 || fnmatch("*~", path, 0) == 0;
 
-    return name_is_temporary(path) || file_name_is_put_aside(path) || is_backup ||
+    return name_is_temporary(path) || file_name_is_put_aside(path) || is_backup(spot) ||
            (spot->tie.kin == KIN_ROTATED && file_name_is_of_processor(path));
 }
 
@@ -170,6 +180,9 @@ static inline bool is_free(const struct spot *spot)
 void draft_report(struct planner *planner, const struct draft *draft, enum report_kind kind, const struct spot *spot,
                   struct file_text text);
 
+/* Whether the live file goes on in the live row of the ledger. */
+bool draft_is_calm(const struct draft *draft);
+
 /* Gives the row to the file, or ends the row. */
 void draft_claim(struct draft *draft, struct ledger_row *row, struct spot *spot);
 void draft_drop(struct planner *planner, struct ledger_row *row);
@@ -199,10 +212,22 @@ const struct spot *draft_find_original(struct planner *planner, struct draft *dr
 bool draft_replace_original(struct planner *planner, struct draft *draft, struct spot *archive,
                             const struct file_text *text);
 
+/*
+ * True if the file is a copy. Once it is complete it gets a row, so that it is not sent after its original is gone.
+ * `draft` is the log that it would join otherwise, and `near` the one that its name points to.
+ */
+bool draft_waits_as_copy(struct planner *planner, struct draft *draft, struct spot *spot, struct draft *near,
+                         const struct file_text *text);
+
 /* Rule 1. Then rule 2, among the files of the log's names, and among the first `free_count` of planner->sorted. */
 void draft_follow_rows(struct planner *planner, struct draft *draft);
 void draft_find_heirs(struct planner *planner, struct draft *draft);
 void draft_find_unrelated_heirs(struct planner *planner, struct draft *draft, size_t free_count);
+
+/* Whether the row's file has expired, although `heir` fits it. If that is likely, `heir` is a new file. */
+enum expiry : uint8_t { EXPIRY_UNLIKELY, EXPIRY_POSSIBLE, EXPIRY_LIKELY };
+enum expiry draft_judge_expiry(const struct planner *planner, const struct draft *draft, const struct ledger_row *row,
+                               const struct spot *heir);
 
 /* For rule 5. Call it when each file has its row, and before the missing ones are judged. */
 void draft_give_hints(struct planner *planner, struct draft *draft);

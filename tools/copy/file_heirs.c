@@ -153,10 +153,11 @@ static bool may_inherit(const struct planner *planner, const struct draft *draft
     if (is_related)
         return spot != draft->live || was_its_file || !is_short(row);
     if ((is_of_other_log && !row->is_guest) || row->gone_s != 0 || draft->log->standing != LOG_OURS ||
-        made_ns(status) < row->modified_ns)
+        (is_spare(spot) ? status->changed_ns : made_ns(status)) < row->modified_ns)
         return false;
     /* The next day's file may begin with the banner that was all of an idle one. */
-    return !is_short(row) || (row->mark.offset + row->uncounted > row->mark.start && row->state != ROW_IDLE &&
+    const bool may_be_next_day = row->state == ROW_IDLE && (spot->is_matched || !name_is_packed(path_of(spot)));
+    return !is_short(row) || (row->mark.offset + row->uncounted > row->mark.start && !may_be_next_day &&
                               (status->born_ns != 0 || !spot->is_matched));
 }
 
@@ -197,6 +198,9 @@ static bool inherit(struct planner *planner, struct draft *draft, struct ledger_
             draft_report(planner, &planner->drafts[spot->tie.log], REPORT_NEW_OR_COPY, spot, text);
         return false;
     }
+    const enum expiry expiry = draft_judge_expiry(planner, draft, row, spot);
+    if (expiry == EXPIRY_LIKELY)
+        return false;
     /* A banner also fits the archive that is being made of another file. */
     if (wanted == FILE_IS_SHORT || (row->mark.offset < FILE_SMALL_BYTES && row->state != ROW_COPY)) {
         const struct file_text start = planner->texts->start(spot->file);
@@ -225,6 +229,8 @@ static bool inherit(struct planner *planner, struct draft *draft, struct ledger_
         draft->has_doubt = true;
         draft_report(planner, draft, REPORT_SAME_BANNER, spot, text);
     }
+    if (expiry == EXPIRY_POSSIBLE)
+        draft_report(planner, draft, REPORT_MAY_HAVE_EXPIRED, spot, text);
     if (spot->owner != nullptr)
         draft_drop(planner, row_of(spot));
     if (row->file != 0)
@@ -297,6 +303,34 @@ static enum rank rank_of(const struct draft *draft, const struct spot *spot)
     return spot->owner != nullptr ? RANK_COPY : RANK_ROTATED;
 }
 
+/*
+ * A live file that was truncated or replaced may begin with the same banner again. A copy that goes on differently
+ * shows it, and so does the archive of a file that is gone.
+ */
+static void take_over_from_live(struct planner *planner, struct draft *draft, struct spot *copy)
+{
+    struct spot *live = draft->live;
+
+    if (live == nullptr || live->owner != draft || live->row >= draft->log->row_count || copy->owner != nullptr)
+        return;
+    struct ledger_row *row = row_of(live);
+    const struct ledger_row *before = &draft->log->rows[live->row];
+    const bool is_archive = name_is_packed(path_of(copy)) && is_gone(planner, before);
+
+    if (row->mark.first_bytes == 0 || before->mark.offset >= FILE_SMALL_BYTES || is_old(draft, copy) ||
+        live->file->status.modified_ns == before->modified_ns || !(is_archive || is_tied(planner, copy, draft)) ||
+        copy->file->status.changed_ns + ROTATION_NS < before->modified_ns ||
+        planner->texts->compare(copy->file, before, true).fit != FILE_FITS ||
+        (!is_archive && draft_is_start_of(planner, draft, copy, live)))
+        return;
+    const struct ledger_row now = *row;
+
+    *row = *before;
+    row->file = now.file;
+    if (!inherit(planner, draft, row, copy, FILE_FITS))
+        *row = now;
+}
+
 /* The longest row chooses first, because a file that fits it may fit a shorter one too. Each takes the oldest file. */
 void draft_find_heirs(struct planner *planner, struct draft *draft)
 {
@@ -327,27 +361,8 @@ void draft_find_heirs(struct planner *planner, struct draft *draft)
         }
     }
     free(seekers);
-
-    /* A live file that was truncated may begin with the same banner again. A copy that goes on differently shows it. */
-    struct spot *live = draft->live;
-    for (size_t k = 0; k < count && live != nullptr && live->owner == draft; k++) {
-        struct spot *copy = &planner->spots[planner->sorted[k]->number - 1];
-        struct ledger_row *row = row_of(live);
-        const struct ledger_row *before = &draft->log->rows[MIN(live->row, draft->log->row_count - 1)];
-
-        if (row->serial != 0 && row->mark.first_bytes > 0 && before->mark.offset < FILE_SMALL_BYTES &&
-            copy->owner == nullptr && live->file->status.modified_ns != before->modified_ns && !is_old(draft, copy) &&
-            copy->file->status.changed_ns + ROTATION_NS >= before->modified_ns &&
-            planner->texts->compare(copy->file, before, true).fit == FILE_FITS &&
-            !draft_is_start_of(planner, draft, copy, live)) {
-            const struct ledger_row now = *row;
-
-            *row = *before;
-            row->file = now.file;
-            if (!inherit(planner, draft, row, copy, FILE_FITS))
-                *row = now;
-        }
-    }
+    for (size_t k = 0; k < count; k++)
+        take_over_from_live(planner, draft, &planner->spots[planner->sorted[k]->number - 1]);
 }
 
 /* A file that has all the text of a deleted one begins no log before that is read, because it may then take the row. */
@@ -363,6 +378,12 @@ static void hold_later_heir(struct planner *planner, const struct ledger_row *ro
 
 void draft_find_unrelated_heirs(struct planner *planner, struct draft *draft, size_t free_count)
 {
+    const struct spot *live = draft->live;
+    const bool is_live_heir = live != nullptr && live->owner == draft && live->row < draft->log->row_count &&
+                              is_gone(planner, &draft->log->rows[live->row]);
+
+    for (size_t k = 0; k < free_count && is_live_heir; k++)
+        take_over_from_live(planner, draft, &planner->spots[planner->sorted[k]->number - 1]);
     for (struct ledger_row *row = draft->plan->rows; row < draft->plan->rows + draft->plan->row_count; row++) {
         for (size_t k = 0; k < free_count && is_draining(planner, row); k++)
             hold_later_heir(planner, row, &planner->spots[planner->sorted[k]->number - 1]);

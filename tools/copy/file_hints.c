@@ -122,11 +122,25 @@ static int compare_files(const void *a, const void *b, void *planner)
     return (left->modified_ns > right->modified_ns) - (left->modified_ns < right->modified_ns);
 }
 
+/* Whether another row of the ledger has sent the same text, so that the log repeats itself. */
+static bool has_twin(const struct draft *draft, const struct ledger_row *row)
+{
+    for (const struct ledger_row *other = draft->log->rows; other < draft->log->rows + draft->log->row_count; other++) {
+        if (other->serial != row->serial && other->state <= ROW_ROTATED && other->mark.offset == row->mark.offset &&
+            other->mark.offset > other->mark.start && other->mark.tail_sum == row->mark.tail_sum)
+            return true;
+    }
+    return false;
+}
+
 static void hint_at_snapshot(struct planner *planner, struct draft *draft, const struct spot *copy,
                              const struct spot *original)
 {
-    if (row_of(copy)->mark.first_sum == row_of(original)->mark.first_sum &&
-        (is_unsent(row_of(copy)) || is_unsent(row_of(original))) && may_be_snapshot(planner, draft, copy, original))
+    const struct ledger_row *row = row_of(copy);
+    const struct ledger_row *other = row_of(original);
+
+    if (row->mark.first_sum == other->mark.first_sum && copy != draft->live && (is_unsent(row) || is_unsent(other)) &&
+        !has_twin(draft, row) && !has_twin(draft, other) && may_be_snapshot(planner, draft, copy, original))
         draft_report(planner, draft, REPORT_SNAPSHOT, copy, (struct file_text){});
 }
 

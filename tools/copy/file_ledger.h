@@ -217,10 +217,13 @@ enum report_kind : uint8_t {
     REPORT_WRITER_STAYED,
     REPORT_HOLE,
     REPORT_OLDEST_ROTATION,
+    REPORT_MAY_HAVE_EXPIRED,
     REPORT_NEW_OR_COPY,
     REPORT_COPY,
     REPORT_SNAPSHOT,
     REPORT_TOUCHED,
+    REPORT_EDITED,
+    REPORT_EDITED_END,
     REPORT_GONE, /* this and all after it fail a single run */
     REPORT_REWRITTEN,
     REPORT_STILL_EMPTY, /* but with a new time */

@@ -10,75 +10,6 @@ constexpr uint64_t GONE_S = 600;                   /* for which a row outlives i
 constexpr uint64_t ALL_GONE_S = 7 * 86'400;        /* if no file of the log can be read, as on a disk that is away */
 constexpr unsigned RETRIES_MAX = 4;                /* of a listing, so that a log that keeps changing is sent too */
 
-static bool is_in_directory_of(const char *path, const char *other, bool may_be_below)
-{
-    const size_t bytes = (size_t)(basename(other) - other);
-
-    return strncmp(path, other, bytes) == 0 && (may_be_below || strchr(path + bytes, '/') == nullptr);
-}
-
-/* ---- rule 3: a copy waits while its original exists ---- */
-
-/*
- * A file that has only a banner, or only lines that a job prints each time, looks like a copy too. So a copy is named,
- * unless it is the archive of the rotation beside it.
- */
-static void report_copy(struct planner *planner, const struct spot *copy, const struct spot *original,
-                        struct file_text end)
-{
-    const bool is_of_live = original->tie.kin == KIN_LIVE;
-    const bool is_its_archive = !is_of_live && file_names_are_alike(path_of(copy), path_of(original)) &&
-                                is_in_directory_of(path_of(copy), path_of(original), false);
-    const bool may_be_truncated = is_of_live && is_tied(planner, copy, original->owner) && !is_spare(copy) &&
-                                  original->file->status.modified_ns > copy->file->status.changed_ns;
-
-    if (end.mark.first_bytes == 0 || is_its_archive)
-        return;
-    draft_report(planner, original->owner,
-                 may_be_truncated && end.mark.offset < FILE_SHORT_BYTES ? REPORT_SHORT_COPY : REPORT_COPY, copy, end);
-}
-
-/* True if the file is a copy. Once it is complete it gets a row, so that it is not sent after its original is gone. */
-static bool waits_as_copy(struct planner *planner, struct draft *draft, struct spot *spot, struct draft *near,
-                          const struct file_text *text)
-{
-    const bool looks_like_copy = text->is_packed || name_is_packed(path_of(spot)) || is_spare(spot);
-    const bool begins_log = draft->plan->row_count == 0;
-    const bool is_new_in_follow = begins_log && planner->input->follows && is_young(planner, spot);
-    const bool may_be_of_any_log = (begins_log && looks_like_copy) || is_bare_archive(spot) || is_deleted(spot);
-    const bool searches_others = text->kind == FILE_IS_TEXT && (may_be_of_any_log || is_new_in_follow);
-    const struct spot *original = nullptr;
-    unsigned tries = 0;
-
-    if (looks_like_copy || spot != near->live)
-        original = draft_find_original(planner, near, near, spot, text, &tries);
-    for (const struct spot *guest = near->has_guest && spot != near->live ? near->spots : nullptr;
-         guest != nullptr && original == nullptr; guest = guest->next) {
-        if (guest->owner != nullptr && guest->owner != near)
-            original = draft_find_original(planner, near, guest->owner, spot, text, &tries);
-    }
-    for (size_t i = 0; searches_others && original == nullptr && i < planner->input->log_count; i++) {
-        if (&planner->drafts[i] != near && (may_be_of_any_log || planner->drafts[i].log->row_count > 0))
-            original = draft_find_original(planner, near, &planner->drafts[i], spot, text, &tries);
-    }
-    if (original == nullptr)
-        return false;
-    original->owner->plan->is_unsure |= is_young(planner, spot) && !is_deleted(spot);
-    if (is_young(planner, spot) || is_deleted(spot))
-        return true;
-    const struct file_text end = planner->texts->end(spot->file);
-    const struct ledger_row *row = row_of(original);
-    /* Until the original has sent these lines, the copy may be all that is left of them in a moment. */
-    const bool is_sent = row->mark.offset >= end.mark.offset || !row_has_work(row, original->file);
-    const bool has_grown = !planner->input->follows && row->size != original->file->status.size;
-    original->owner->plan->is_unsure |= !is_sent && (row->serial == 0 || has_grown);
-    if (end.error != 0 || !is_sent)
-        return true;
-    report_copy(planner, spot, original, end);
-    (void)draft_add_row(planner, original->owner, spot, ROW_COPY, &end.mark);
-    return true;
-}
-
 /* ---- rule 4: every other file that an argument matches, or that is a new rotation, is sent from its start ---- */
 
 /* An archive is not read, because it cannot grow. */
@@ -90,6 +21,30 @@ static void skip(struct planner *planner, struct draft *draft, struct spot *spot
     (void)is_answer(draft, &end);
     if (row != nullptr)
         row->is_finished = true;
+}
+
+/*
+ * An editor can rename the log to a backup and write it anew. The backup goes on by rule 1, so the live file begins
+ * after the lines that both have. Others rotate to NAME.bak, so a short text counts as a banner.
+ */
+static void pass_edited_lines(struct planner *planner, struct draft *draft, struct file_text *text)
+{
+    const struct file_status *status = &draft->live->file->status;
+
+    for (size_t i = 0; i < draft->log->row_count && text->kind == FILE_IS_TEXT; i++) {
+        const struct ledger_row *row = &draft->plan->rows[i];
+        const struct spot *backup = row->file != 0 ? spot_of(planner, row) : nullptr;
+
+        if (row->state > ROW_IDLE || row->mark.first_bytes == 0 || backup == nullptr || !is_backup(backup))
+            continue;
+        if (backup->file->status.size >= FILE_SHORT_BYTES && draft_is_start_of(planner, draft, backup, draft->live)) {
+            text->mark = planner->texts->end(backup->file).mark;
+            draft_report(planner, draft, REPORT_EDITED_END, draft->live, *text);
+        } else if (row->mark.first_sum == text->mark.first_sum || path_of(backup)[strlen(path_of(backup)) - 1] == '~' ||
+                   (row->id == draft->log->rows[i].id && made_ns(status) < backup->file->status.changed_ns)) {
+            draft_report(planner, draft, REPORT_EDITED, draft->live, *text);
+        }
+    }
 }
 
 static void admit(struct planner *planner, struct spot *spot, const struct file_ties *ties)
@@ -111,7 +66,7 @@ static void admit(struct planner *planner, struct spot *spot, const struct file_
         const struct file_text text = planner->texts->start(spot->file);
 
         if (is_answer(near, &text) && text.kind == FILE_IS_TEXT)
-            (void)waits_as_copy(planner, near, spot, near, &text);
+            (void)draft_waits_as_copy(planner, near, spot, near, &text);
     }
     if (draft == nullptr || near->log->standing == LOG_UNREAD || draft->log->standing == LOG_UNREAD ||
         (draft->log->standing == LOG_NEW && planner->has_unread_log))
@@ -133,7 +88,7 @@ static void admit(struct planner *planner, struct spot *spot, const struct file_
         draft->has_deferred = true;
         return;
     }
-    if (is_readable && waits_as_copy(planner, draft, spot, near, &text))
+    if (is_readable && draft_waits_as_copy(planner, draft, spot, near, &text))
         return;
     if (is_young(planner, spot) && !is_deleted(spot)) {
         const bool is_unfinished =
@@ -151,6 +106,8 @@ static void admit(struct planner *planner, struct spot *spot, const struct file_
     }
     if (is_readable) {
         spot->tie = tie;
+        if (spot == draft->live)
+            pass_edited_lines(planner, draft, &text);
         if (!text.is_packed || !draft_replace_original(planner, draft, spot, &text))
             (void)draft_add_row(planner, draft, spot, ROW_ROTATED, &text.mark);
     } else if (!is_deleted(spot)) {
@@ -518,11 +475,8 @@ static void make(struct planner *planner, const struct file_ties *ties)
             planner->sorted[free_count++] = spot->file;
     }
     for (struct draft *draft = planner->drafts; draft < end; draft++) {
-        const struct spot *live = draft->live;
-
         draft_find_unrelated_heirs(planner, draft, free_count);
-        draft->is_calm = live != nullptr && live->owner == draft && live->row < draft->log->row_count &&
-                         draft->log->rows[live->row].state <= ROW_IDLE;
+        draft->is_calm = draft_is_calm(draft);
     }
     for (const struct spot *spot = planner->spots; spot < planner->spots + planner->spot_count; spot++) {
         if (spot->owner != nullptr && is_guest(planner, spot, spot->owner))

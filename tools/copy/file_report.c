@@ -80,12 +80,20 @@ void file_tell_report(struct route *route, const struct plan_report *report)
                         "copy as its rotation",
         [REPORT_OLDEST_ROTATION] = "is the oldest rotation left, and is known only by the log's banner; if an earlier "
                                    "one has expired, lines may be missing, so keep more rotations",
+        [REPORT_MAY_HAVE_EXPIRED] =
+            "begins like a rotation that is gone, and is taken for its copy; if it is a new one "
+            "with the same lines, those are missing, so keep more rotations",
         [REPORT_NEW_OR_COPY] = "begins like a file that is gone, and is copied from its start; if it is a copy of that "
                                "file, lines may be repeated, so move logs with `mv` or `cp -p`",
         [REPORT_COPY] = "is taken for a copy and is not sent, because a file of this log begins with all its lines; if "
                         "it is no copy, send it with another --into",
-        [REPORT_SNAPSHOT] = "has only lines with which another rotation begins, and both are sent; if it is a copy, "
-                            "lines are repeated, so end the names of copies in .bak",
+        [REPORT_SNAPSHOT] =
+            "may be a snapshot of another file of this log, and lines are then repeated; give snapshots "
+            "names that end in .bak",
+        [REPORT_EDITED] = "has replaced a file that is now a backup, and is copied from its start; if it was edited, "
+                          "lines are repeated, so append corrections",
+        [REPORT_EDITED_END] = "begins with all lines of its backup, so only the rest is sent; if the backup is a "
+                              "rotation, lines are missing, so give it a number or a date",
         [REPORT_TOUCHED] = "has a new time and no new lines; if it was written again with the same bytes, those are "
                            "missing, so append to a log",
         [REPORT_REWRITTEN] =
@@ -98,8 +106,8 @@ void file_tell_report(struct route *route, const struct plan_report *report)
         [REPORT_SAME_BANNER] =
             "begins like a file that is gone, and goes on in its place; if they only share a banner, "
             "lines may be missing, so keep more rotations, or name their directory",
-        [REPORT_SHORT_COPY] = "is taken for a backup; if its log was truncated and has the same lines again, those are "
-                              "missing, so rotate that log by renaming it",
+        [REPORT_SHORT_COPY] = "is taken for a snapshot and is not sent; if the log was truncated instead and has the "
+                              "same lines again, those are missing, so rotate it by renaming",
         [REPORT_STRANGER] = "may be a rotation, whose lines are then missing; name its directory, or --exclude it",
         [REPORT_OUT_OF_SIGHT] = "was rotated out of sight, so a file that came and went between two looks would be "
                                 "missing; keep its rotations, and name their directory",

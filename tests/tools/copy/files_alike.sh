@@ -51,7 +51,7 @@ for place in . old; do
     : >"$into/app.log"
     put app.log started more
     ends 65 "$into/app.log"
-    said "app.log.1.gz' is taken for a backup"
+    said "app.log.1.gz' is taken for a snapshot"
 done
 
 # ---- that is mentioned however long the log is
@@ -138,10 +138,90 @@ for way in renamed packed truncated; do
     if [ $way = renamed ]; then
         has app.log "1 2 3 4"
     else
-        said "app.log.old' has only lines with which another rotation begins.*repeated"
+        said "app.log.old' may be a snapshot.*repeated"
         has app.log "1 2 1 2 3 4"
     fi
 done
+
+# ---- a snapshot is written over the one of the day before
+begin overwritten
+for day in 1 2 3; do
+    put app.log "$day"a "$day"b
+    cp overwritten/app.log{,.old}
+    copy overwritten
+    said "app.log.old' is taken for a copy"
+    mv overwritten/app.log{,.2027010$day}
+done
+has app.log "1a 1b 2a 2b 3a 3b"
+
+# ---- so is a backup that serves as the rotation
+begin backed
+for day in 1 2 3; do
+    put app.log "$day"a
+    copy backed
+    is_quiet
+    put app.log "$day"b
+    cp backed/app.log{,.bak}
+    : >backed/app.log
+done
+copy backed
+has app.log "1a 1b 2a 2b 3a 3b"
+lists app.log
+
+# ---- an editor renames the log to a backup, in which its writer goes on
+for ending in .bak '~'; do
+    begin "edited${ending/\~/-tilde}"
+    put app.log $(seq 1000)
+    copy "$into/app.log"
+    sed -i"$ending" '$a added' "$into/app.log"
+    copy "$into/app.log"
+    said "app.log' begins with all lines of its backup"
+    put "app.log$ending" late
+    copy "$into/app.log"
+    has app.log "$(seq 1000 | xargs) added late"
+
+    sed -i"$ending" 's/^1$/one/' "$into/app.log"
+    copy "$into/app.log"
+    said "app.log' has replaced a file that is now a backup.*repeated"
+done
+
+# ---- a job writes the same lines each day, and each rotation deletes the oldest file
+for way in "create compress" "copytruncate" "copytruncate compress" "create compress delaycompress"; do
+    begin "expiring-${way// /-}"
+    printf '%s\n' "$PWD/$into/app.log {" "rotate 3" "${way// /$'\n'}" "}" >rules
+    : >"$into/app.log"
+    copy "$into"
+    for day in 1 2 3 4 5 6; do
+        put app.log started ok
+        logrotate -f -s state rules
+        copy "$into"
+        [ $day -le 2 ] || is_quiet
+    done
+    expect "the lines of $into" 12 "$(hub cat "$into/app.log" | wc -l)"
+done
+# No other file shows that the lines repeat, so the new archive is taken for a copy of the old one.
+begin expiring-alone
+: >"$into/app.log"
+for day in 1 2; do
+    put app.log ok
+    gzip <"$into/app.log" >new.gz
+    mv new.gz "$into/app.log.1.gz"
+    : >"$into/app.log"
+    copy "$into"
+done
+said "app.log.1.gz' begins like a rotation that is gone"
+
+# ---- a link is switched to a file with the same banner, and the old file is packed under a name that no rule knows
+begin linked
+for day in 1 2 3; do
+    put app-2027010$day.log a long banner
+    ln -sf app-2027010$day.log linked/current.log
+    [ $day = 1 ] || gzip linked/app-2027010$((day - 1)).log
+    copy linked/current.log
+    put app-2027010$day.log $day
+done
+copy linked/current.log
+has current.log "a long banner 1 a long banner 2 a long banner 3"
 
 # ---- a quiet day leaves a file with only a banner, which is no snapshot
 for way in renamed packed; do

@@ -50,7 +50,8 @@ enum hardship { NO_HARDSHIP, EQUAL_LINES, SNAPSHOTS };
 
 struct disk_file {
     struct source_file source;
-    char path[PATH_BYTES]; /* "" once it is deleted */
+    char path[PATH_BYTES];       /* "" once it is deleted */
+    const struct writer *writer; /* whose step has made it */
 };
 
 struct writer {
@@ -59,7 +60,7 @@ struct writer {
     bool has_banner;
     unsigned step; /* of the rotation that is under way, or 0 */
     unsigned rotations;
-    struct disk_file *open, *old, *copy;
+    struct disk_file *open, *old, *copy, *open_when_settled;
     struct buffer written;
     bool is_reported; /* since its topic was last seen to be right */
 };
@@ -71,6 +72,7 @@ static struct world {
     uint64_t olddir_ns; /* when a name in it has last changed */
     bool matches_all;   /* the argument is the directory, and not the logs' names */
     bool follows;
+    bool expires; /* a rotation ends by deleting the oldest one */
     enum hardship hardship;
     bool has_expired; /* rotations were deleted */
     bool has_births;  /* otherwise a new file of another log may get the identity of the last deleted one */
@@ -78,6 +80,7 @@ static struct world {
     const struct writer *actor, *freer;
     struct disk_file files[FILES_MAX];
     size_t file_count;
+    size_t settled_count; /* when the copy last came to rest */
     struct writer writers[WRITERS];
     /* The first logs are those of the writers. */
     struct ledger_log logs[FILES_MAX];
@@ -126,7 +129,7 @@ static struct disk_file *find(const char *path)
     va_start(arguments);
     (void)vsnprintf(path, sizeof path, format, arguments);
     va_end(arguments);
-    if (path[0] == '\0' && file->path[0] != '\0' && !world.has_births) {
+    if (path[0] == '\0' && file->path[0] != '\0' && !world.has_births && world.hardship == NO_HARDSHIP) {
         world.free_id = status_of(file)->id;
         world.freer = world.actor;
     }
@@ -146,7 +149,8 @@ static struct disk_file *create(const char *path)
     *file = (struct disk_file){
         {.listed.status = {world.free_id != 0 && world.freer != world.actor ? world.free_id : world.file_count, 1, 0,
                            world.has_births ? now_ns : 0, now_ns},
-         .fd = memfd_create("log", 0)}};
+         .fd = memfd_create("log", 0)},
+        .writer = world.actor};
     world.free_id = 0;
     name(file, "%s", path);
     return file;
@@ -298,6 +302,24 @@ static void save_snapshot(struct writer *writer)
     world.now_ns += FILE_REST_NS;
 }
 
+/* Deletes the oldest rotation, if the copy has come to rest with it and with two later ones. */
+static void expire(const struct writer *writer)
+{
+    struct disk_file *oldest = nullptr;
+    unsigned count = 0;
+
+    for (struct disk_file *file = world.files; file < world.files + world.settled_count; file++) {
+        if (file->writer != writer || file->path[0] == '\0' || file == writer->open_when_settled)
+            continue;
+        count++;
+        oldest = oldest != nullptr ? oldest : file;
+    }
+    if (count > 2) {
+        name(oldest, "%s", "");
+        world.has_expired = true;
+    }
+}
+
 static void take_step(struct writer *writer)
 {
     const bool copies = writer->way == TRUNCATE || writer->way == TRUNCATE_PACK || writer->way == TRUNCATE_OLDDIR ||
@@ -312,6 +334,8 @@ static void take_step(struct writer *writer)
     } else if ((copies ? rotate_by_copy : rotate_by_name)(writer, writer->step++)) {
         writer->step = 0;
         writer->rotations++;
+        if (world.expires)
+            expire(writer);
     }
 }
 
@@ -435,8 +459,10 @@ static bool look_once(bool may_stop, bool is_torn)
         &plan));
     for (const struct plan_report *report = plan.reports; report < plan.reports + plan.report_count; report++) {
         /* A short file that was replaced and then written looks like a log's next file with the same banner. */
-        const bool is_fair =
-            report->kind == REPORT_SAME_BANNER && report->log < WRITERS && world.writers[report->log].way == RSYNC;
+        const enum way way = report->log < WRITERS ? world.writers[report->log].way : WAYS;
+        /* And the first copy of NAME.tmp looks like a new rotation with the lines of the only other one. */
+        const bool is_fair = (report->kind == REPORT_SAME_BANNER && way == RSYNC) ||
+                             (report->kind == REPORT_MAY_HAVE_EXPIRED && way == BY_TMP);
         const bool is_hint = report->kind == REPORT_WRITER_STAYED || report->kind == REPORT_OLDEST_ROTATION;
 
         if (!plan.logs[report->log].is_held && report->log < WRITERS)
@@ -503,9 +529,11 @@ static void settle(void)
         world.now_ns += 2 * FILE_REST_NS;
         look(false);
     }
+    world.settled_count = world.file_count;
     for (size_t i = 0; i < WRITERS; i++) {
         struct writer *writer = &world.writers[i];
 
+        writer->open_when_settled = writer->open;
         if (world.topics[i].length == writer->written.length)
             writer->is_reported = false;
         else if (!writer->is_reported)
@@ -529,10 +557,12 @@ static void run_episode(uint64_t seed, enum hardship hardship)
     world = (struct world){seed, {seed}, UINT64_C(1'800'000'000) * FILE_SECOND_NS, .hardship = hardship};
     world.matches_all = chance(50);
     world.follows = chance(50);
+    world.expires = chance(50);
     world.has_births = chance(70);
     for (size_t i = 0; i < WRITERS; i++) {
         struct writer *writer = &world.writers[i];
 
+        world.actor = writer;
         *writer = (struct writer){
             .way = (enum way)random_below(&world.random, WAYS), .has_banner = chance(50), .open = create(paths[i])};
         (void)snprintf(writer->path, PATH_BYTES, "%s", paths[i]);
