@@ -90,7 +90,8 @@ static int fill_options(struct request *request, const struct open_file *file, s
     buffer_printf(text, "config=%s\n", options->config_text != NULL ? options->config_text : "");
     buffer_printf(text, "key=%s\n", options->log.instance_key != NULL ? options->log.instance_key : "");
     int status = add_log_options(fs, text);
-    buffer_printf(text, "nonblock=%s\n", nonblock[options->nonblock]);
+    /* GCC reads an atomic subscript with a plain load. */
+    buffer_printf(text, "nonblock=%s\n", nonblock[atomic_load(&options->nonblock)]);
     buffer_printf(text, "transport=%s\n", transports[options->transport]);
     buffer_printf(text, "transport_in_use=%s\n", transport);
     buffer_printf(text, "busy_poll=%s\n", yes_or_no(!options->no_busy_poll && !fs->transport.active));
