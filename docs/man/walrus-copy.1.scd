@@ -35,7 +35,7 @@ is its content after unpacking. Five rules decide what is sent:
 . A file goes on in its first topic, under any name, while it begins with the bytes that were sent.
 . If it is gone or has other bytes, a new file that begins with them goes on in its place, as after gzip, copytruncate or rsync.
   Logs can share a banner, so a file that is written anew under another log's name replaces no deleted file of under 64 KiB.
-  The command then mentions that lines may be repeated.
+  The command then mentions that lines may be repeated. Nor does a later rotation replace an expired one with the same lines.
 . A copy is not sent: an archive, a _.tmp_, _.bak_, _.backup_ or _~_, or a rotation whose text is only the start of another file.
   A file with only a banner looks the same, so the command names a copy once, unless it is the archive of a rotation.
 . Any other file is sent from its start. It joins the topic of a log file if it has that name with _.N_, _.old_ or a date after
@@ -146,14 +146,15 @@ The manual's page _limits.md_ has those that ordinary use can meet. These are ra
   Create logs with *touch -a*, which is not reported, or leave the file out with *--exclude*.
 - A short file that was replaced is reported, because it may be the service's next file with the same banner. Keep its rotations
   beside it.
-- A log that has the same lines each day should be rotated by renaming. After a truncation, its rotation can look like a backup,
-  which is reported and not sent.
+- A rotation with only a banner, or with the same lines as another day, can look like a copy. It is then named and not sent. That
+  is common after a truncation, and rare if the log is renamed and several rotations are kept. A time in each line prevents it.
 - A snapshot under a rotation's name, such as _app.log.old_, is sent too if no run has seen it before its original was packed or
   copied. The command mentions that, unless the snapshot has only one line. End the names of snapshots in _.bak_.
 - If an editor leaves _NAME~_ or _NAME.bak_, the log is sent again and the command mentions it. Only a log of 1 KiB or more to
   which the editor has just added lines goes on where it was.
 - A link leads to one file at a time. If it has been switched twice between two runs, the file in between is sent only if its name
   is that of a rotation of the link, or an argument matches it. The run reports that file.
+- rsync makes a new file of each renamed rotation. So in a mirror, one from before the first start can be sent after later lines.
 - An edit can be noticed late. A file of over 64 KiB that has also grown is compared in full only when it has doubled, is rotated
   or is idle for a day. So append corrections.
 - The hidden topics _copy:ledger.\*.record_ stay after a copied topic is deleted, because the command has no right to delete them.

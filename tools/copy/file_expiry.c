@@ -46,11 +46,23 @@ static const struct spot *oldest_kept(const struct planner *planner, const struc
     return nullptr;
 }
 
+/* Also true of a row whose file has gone earlier. */
+static bool is_next_to_expire(const struct draft *draft, const struct ledger_row *row)
+{
+    const struct ledger_row *older = draft->log->rows;
+
+    while (older->serial < row->serial && older->gone_s != 0)
+        older++;
+    return older->serial == row->serial;
+}
+
 enum expiry draft_judge_expiry(const struct planner *planner, const struct draft *draft, const struct ledger_row *row,
                                const struct spot *heir)
 {
-    /* mv, gzip and logrotate keep the time of the last line. */
-    if (row->state <= ROW_IDLE || heir->file->status.modified_ns <= row->modified_ns)
+    const struct file_status *status = &heir->file->status;
+
+    /* mv, gzip and logrotate keep the time of the last line. A place of 0.4.0 has no times. */
+    if (row->state <= ROW_IDLE || draft->log->old_shape != 0 || status->modified_ns <= row->modified_ns)
         return EXPIRY_UNLIKELY;
     const struct spot *oldest = oldest_kept(planner, draft);
     const bool is_oldest = oldest != nullptr && row_of(oldest) > row;
@@ -62,9 +74,12 @@ enum expiry draft_judge_expiry(const struct planner *planner, const struct draft
     if (is_first_archive && (draft_is_calm(draft) || !row->is_finished))
         return EXPIRY_UNLIKELY;
     if (!is_ambiguous(planner, draft, row, heir)) {
-        const bool may_be_chance = is_short(row) && is_gone(planner, row) && !is_first_archive && !draft_is_calm(draft);
+        /* An archive gets no late lines, so a copy that has kept its time would have the row's. */
+        const bool has_own_time = was_packed && status->modified_ns < status->born_ns;
 
-        return may_be_chance ? EXPIRY_POSSIBLE : EXPIRY_UNLIKELY;
+        if (!(is_short(row) || is_next_to_expire(draft, row)) || is_first_archive || draft_is_calm(draft))
+            return EXPIRY_UNLIKELY;
+        return has_own_time ? EXPIRY_LIKELY : EXPIRY_POSSIBLE;
     }
     return is_oldest && !is_first_archive && is_in_directory_of(path_of(heir), path_of(oldest), false)
                ? EXPIRY_LIKELY

@@ -55,9 +55,9 @@ static bool still_fits(struct planner *planner, struct draft *draft, struct ledg
     if (has_grown && row->uncounted == 0 && row->state <= ROW_ROTATED && !text.is_packed &&
         !row_has_doubled(row, status->size))
         return true;
-    spot->has_same_bytes = row->state <= ROW_IDLE && status->size == row->size &&
-                           status->modified_ns > row->modified_ns && text.mark.offset == status->size &&
-                           row->mark.has_sum;
+    spot->has_same_bytes = row->state <= ROW_ROTATED && status->size == row->size &&
+                           status->modified_ns > row->modified_ns && row->mark.has_sum &&
+                           (text.is_packed ? row->is_finished : text.mark.offset == status->size);
     row->state = has_grown ? MIN(row->state, ROW_ROTATED) : row->state;
     draft_stamp(row, spot, &text.mark);
     return true;
@@ -70,7 +70,9 @@ static void follow_row(struct planner *planner, struct draft *draft, struct ledg
     if (spot == nullptr || spot->owner == draft || may_be_other_file(planner, draft, row, spot) ||
         is_edited(planner, draft, row, spot))
         return;
-    const bool is_same_archive = name_is_packed(path_of(spot)) && row->is_finished && file->status.born_ns != 0;
+    /* A compressor sets the time back when it has finished. An archive that was left out has no mark to compare. */
+    const bool is_same_archive = name_is_packed(path_of(spot)) && row->is_finished && file->status.born_ns != 0 &&
+                                 (file->status.modified_ns < row->modified_ns || row->mark.first_bytes == 0);
     const bool is_unchanged = file->status.size == row->size && row->uncounted == 0 &&
                               (file->status.modified_ns == row->modified_ns || is_same_archive);
     const bool is_wanted_now = row->state == ROW_LEFT_OUT && spot->is_matched && draft->log->begins == FROM_START;
@@ -81,8 +83,12 @@ static void follow_row(struct planner *planner, struct draft *draft, struct ledg
     const bool is_handed_over =
         has_no_line_yet(draft->log) &&
         (is_guest(planner, spot, draft) || (is_deleted(spot) && file->status.size > 0 && draft->live == nullptr));
+    /* A chain of cp can write the next rotation over an empty one. The file may then take that one's row. */
+    const bool was_spent = row->state == ROW_COPY || (row->state > ROW_IDLE && row->size == 0 &&
+                                                      spot->tie.kin == KIN_ROTATED && is_tied(planner, spot, draft));
 
-    if (is_wanted_now || is_handed_over || (!is_unchanged && row->state == ROW_COPY)) {
+    spot->is_changed |= !is_unchanged;
+    if (is_wanted_now || is_handed_over || (!is_unchanged && was_spent)) {
         draft_drop(planner, row);
     } else if (is_unchanged || (row->mark.first_bytes > 0 && still_fits(planner, draft, row, spot))) {
         draft_claim(draft, row, spot);
@@ -108,19 +114,20 @@ static void follow_row(struct planner *planner, struct draft *draft, struct ledg
 
 /*
  * copytruncate has copied the file, and we have then sent lines that were written before the truncation. A later file
- * with the same first line was begun after those lines.
+ * with the same first line was begun after those lines. If it was written over an older one, its birth shows nothing.
  */
 static bool is_overtaken(const struct draft *draft, const struct ledger_row *row, const struct spot *copy)
 {
     const struct file_status *status = &copy->file->status;
     const bool has_time = row->uncounted == 0 && draft->log->old_shape == 0;
+    const uint64_t begun_ns = copy->is_changed ? status->modified_ns : earliest_ns(status);
 
     /* Nothing of a known copy is sent. The mark must not go back then, for another copier may still have the file. */
     if (row->state > ROW_IDLE && copy->owner != nullptr)
         return false;
     return copy != draft->live && row->file == 0 && row->gone_s == 0 &&
            status->changed_ns + ROTATION_NS >= row->modified_ns &&
-           (has_time ? earliest_ns(status) <= row->modified_ns : !is_old(draft, copy));
+           (has_time ? begun_ns <= row->modified_ns : !is_old(draft, copy));
 }
 
 /*

@@ -122,13 +122,19 @@ static int compare_files(const void *a, const void *b, void *planner)
     return (left->modified_ns > right->modified_ns) - (left->modified_ns < right->modified_ns);
 }
 
-/* Whether another row of the ledger has sent the same text, so that the log repeats itself. */
-static bool has_twin(const struct draft *draft, const struct ledger_row *row)
+/* Whether two files that were sent close together had the same text. Equal files then need no mention each day. */
+static bool repeats_itself(const struct ledger_log *log)
 {
-    for (const struct ledger_row *other = draft->log->rows; other < draft->log->rows + draft->log->row_count; other++) {
-        if (other->serial != row->serial && other->state <= ROW_ROTATED && other->mark.offset == row->mark.offset &&
-            other->mark.offset > other->mark.start && other->mark.tail_sum == row->mark.tail_sum)
-            return true;
+    for (size_t i = 0; i < log->row_count; i++) {
+        const struct ledger_row *row = &log->rows[i];
+
+        for (size_t k = i + 1; k < log->row_count && k <= i + NEIGHBOURS; k++) {
+            const struct ledger_row *other = &log->rows[k];
+
+            if (row->state == ROW_ROTATED && other->state == ROW_ROTATED && row->mark.offset > row->mark.start &&
+                row->mark.offset == other->mark.offset && row->mark.tail_sum == other->mark.tail_sum)
+                return true;
+        }
     }
     return false;
 }
@@ -140,7 +146,7 @@ static void hint_at_snapshot(struct planner *planner, struct draft *draft, const
     const struct ledger_row *other = row_of(original);
 
     if (row->mark.first_sum == other->mark.first_sum && copy != draft->live && (is_unsent(row) || is_unsent(other)) &&
-        !has_twin(draft, row) && !has_twin(draft, other) && may_be_snapshot(planner, draft, copy, original))
+        may_be_snapshot(planner, draft, copy, original))
         draft_report(planner, draft, REPORT_SNAPSHOT, copy, (struct file_text){});
 }
 
@@ -159,7 +165,7 @@ static void hint_at_snapshots(struct planner *planner, struct draft *draft)
             has_unsent |= is_unsent(row);
         }
     }
-    if (!has_unsent)
+    if (!has_unsent || repeats_itself(draft->log))
         return;
     qsort_r(files, count, sizeof *files, compare_files, planner);
     for (size_t i = 0; i < count; i++) {

@@ -247,7 +247,10 @@ static struct file_tie tie_name(const struct tying *tying, const struct listed_n
     return tie.kin != KIN_NONE || (is_live && name->reason != NAME_MATCHED) ? tie : own;
 }
 
-/* Of two names, the log's own path wins. Next comes a log that has a topic already, and then a name that is no link. */
+/*
+ * Of two names, the log's own path wins. Next comes a log that has a topic already, then a name that is no symbolic
+ * link, and then one without a date or a number.
+ */
 static struct file_tie tie_file(const struct tying *tying, const struct listed_file *file, bool takes_distant)
 {
     struct file_tie best = {};
@@ -259,7 +262,9 @@ static struct file_tie tie_file(const struct tying *tying, const struct listed_f
         if (tie.kin == KIN_NONE)
             continue;
         const bool is_known = tying->input->logs[tie.log].standing > LOG_NEW;
-        const unsigned rank = 4U * tie.kin + 2U * is_known + !name->is_link;
+        const bool is_lasting =
+            file->names->next != nullptr && !file_name_next_base(name->path, &(size_t){}, (char[PATH_MAX]){});
+        const unsigned rank = 8U * tie.kin + 4U * is_known + 2U * !name->is_link + is_lasting;
         /* A file that was renamed before the target answered begins no log under its new name. */
         const bool has_moved = name->is_former && best.kin == KIN_LIVE && best.log != tie.log &&
                                tying->input->logs[best.log].standing == LOG_NEW;

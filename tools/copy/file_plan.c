@@ -249,7 +249,7 @@ static void judge_missing(struct planner *planner, struct draft *draft, struct l
 
 /*
  * The log's file has got a name that no rule knows, so a file that has appeared beside it may be a rotation too. If it
- * has gone to a directory below the log's, the next one may have gone to another.
+ * has gone to a directory below the log's, the next one may have gone to another. A ring writes over earlier files.
  */
 static void suspect_strangers(struct planner *planner, struct draft *draft, const struct spot *moved, uint64_t since_ns)
 {
@@ -261,12 +261,14 @@ static void suspect_strangers(struct planner *planner, struct draft *draft, cons
                                !is_in_directory_of(path_of(moved), own, false);
 
         if (spot->owner != nullptr || spot->tie.kin != KIN_NONE || spot->file->names->reason != NAME_NEAR ||
-            made_ns(&spot->file->status) < since_ns || basename(path)[0] == '.' ||
+            (made_ns(&spot->file->status) < since_ns && !spot->is_changed) || basename(path)[0] == '.' ||
             !(are_below || is_in_directory_of(path, path_of(moved), false)))
             continue;
         const struct file_text text = planner->texts->start(spot->file);
-        if (text.error != 0 || (text.kind == FILE_IS_TEXT && !draft_is_start_of(planner, draft, spot, moved)))
-            draft_report(planner, draft, REPORT_STRANGER, spot, text);
+        if (text.error == 0 && text.kind != FILE_IS_TEXT)
+            continue;
+        const bool is_copy = text.error == 0 && draft_is_start_of(planner, draft, spot, moved);
+        draft_report(planner, draft, is_copy ? REPORT_COPY : REPORT_STRANGER, spot, text);
     }
 }
 
@@ -285,10 +287,12 @@ static void judge_present(struct planner *planner, struct draft *draft, struct l
     if (row->state >= ROW_COPY)
         return;
     /* If a copy has taken the file's old row, the same bytes are sent again and nothing is missing. */
-    if (spot->has_same_bytes && !is_new(row)) {
+    if (spot->has_same_bytes && !is_new(row) && (was_live || !draft->is_calm)) {
+        const bool fails = was_live && status->size < FILE_SHORT_BYTES;
+
         /* A write sets the time before the size. */
         draft->has_doubt = true;
-        draft_report(planner, draft, status->size < FILE_SHORT_BYTES ? REPORT_SAME_BYTES : REPORT_TOUCHED, spot,
+        draft_report(planner, draft, fails ? REPORT_SAME_BYTES : REPORT_TOUCHED, spot,
                      (struct file_text){.mark = row->mark});
     }
     if (is_deleted(spot) && row_has_work(row, spot->file)) {

@@ -211,6 +211,112 @@ for day in 1 2; do
 done
 said "app.log.1.gz' begins like a rotation that is gone"
 
+# ---- a weekly job has no such file either, but its new archive has kept a time of its own
+begin weekly
+put app.log $(seq 1000)
+for _ in 1 2; do
+    sleep 0.02
+    packed
+    : >weekly/app.log
+    copy weekly
+    put app.log $(seq 1000)
+    rm weekly/app.log.1.gz
+done
+has app.log "$(seq 1000 | xargs) $(seq 1000 | xargs)"
+
+# ---- each rotation is written over the last one. It has the same banner, and is shorter or has the same size
+copied_over() { cp "$into"/app.log{,.old}; }
+packed_over() { gzip <"$into/app.log" >"$into/app.log.1.gz"; }
+for way in copied_over packed_over; do
+    begin $way
+    : >"$into/app.log"
+    copy "$into"
+    for line in 54321 321 123 1; do
+        put app.log banner $line
+        $way
+        : >"$into/app.log"
+        copy "$into"
+    done
+    has app.log "banner 54321 banner 321 banner 123 banner 1"
+done
+# With the same bytes it is named.
+put app.log banner 1
+packed_over
+put app.log more
+mv "$into"/app.log{,.2}
+put app.log next
+copy "$into"
+said "app.log.1.gz' has a new time and no new lines"
+
+# ---- a new time alone sends no archive, neither one that was sent nor one from before the first start
+begin touched
+echo old | gzip >touched/app.log.2.gz
+put app.log 1
+copy touched/app.log
+packed
+put app.log 2
+copy touched/app.log
+touch touched/*.gz
+copy touched/app.log
+is_quiet
+has app.log "1 2"
+
+# ---- a chain of cp writes a rotation over that of a day without lines
+begin chain
+: >chain/app.log.1
+for line in 1 2 3; do
+    put app.log $line
+    copy chain/app.log
+    cp chain/app.log.{1,2}
+    truncated
+done
+copy chain/app.log
+has app.log "1 2 3"
+
+# ---- a hard link has been switched twice, and the file in between has the same lines
+begin skipped
+for day in 1 2 3; do
+    put app.log.2027-01-0$day ok
+    ln -f skipped/app.log.2027-01-0$day skipped/current.log
+    [ $day = 2 ] || copy skipped/current.log
+done
+said "app.log.2027-01-02' is taken for a copy"
+
+# ---- it has gone round a ring of files, as with rotatelogs -n
+begin ring
+day=0
+for name in one two one three; do
+    : >ring/$name
+    put $name $((++day))
+    ln -f ring/{$name,current.log}
+    [ $day -gt 2 ] || copy ring/current.log
+done
+ends 65 ring/current.log
+said "ring/one' may be a rotation"
+
+# ---- a job alternates between two texts, so the older rotation's row fits the newer one in a chain of cp
+begin alternating
+: >alternating/app.log
+day=0
+for line in ok failed ok; do
+    put app.log $line
+    [ ! -e alternating/app.log.1 ] || cp -p alternating/app.log.{1,2}
+    cp -p alternating/app.log{,.1}
+    : >alternating/app.log
+    [ $((++day)) = 3 ] || copy alternating
+done
+ends 65 alternating
+said "app.log.1' begins like a rotation that is gone"
+
+# ---- of two hard links, the name without a date gives the topic, in whatever order the directory has them
+begin lasting
+for log in a b c d e f g h; do
+    put $log-20270101.log 1
+    ln lasting/$log{-20270101.log,-current}
+done
+copy lasting
+lists "$(echo {a,b,c,d,e,f,g,h}-current)"
+
 # ---- a link is switched to a file with the same banner, and the old file is packed under a name that no rule knows
 begin linked
 for day in 1 2 3; do
