@@ -17,6 +17,7 @@ struct spot {
     struct spot *next;   /* of the files that are tied to the same log */
     struct draft *owner; /* the log in which it has a row, or null */
     size_t row;
+    struct file_text sample; /* for file_hints.c */
     bool is_matched;
     bool is_changed;     /* the ledger has a row with its identity, but with another size or time */
     bool has_same_bytes; /* it has a later time than its row but no other text */

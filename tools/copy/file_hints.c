@@ -79,16 +79,25 @@ static bool is_unsent(const struct ledger_row *row)
     return row->serial == 0 && !row->is_finished;
 }
 
-/* One line is taken for a banner. The sample spares reading two files in full that only share a longer one. */
-static bool may_be_snapshot(struct planner *planner, struct draft *draft, const struct spot *copy,
-                            const struct spot *original)
+/* The mark after the file's first lines. It spares reading two files in full that only share a banner. */
+static const struct file_text *sample_of(const struct planner *planner, struct spot *spot)
 {
-    const struct file_mark start = planner->texts->start(copy->file).mark;
-    const struct file_mark sample =
-        planner->texts->compare(copy->file, &(struct ledger_row){.mark = start, .uncounted = SAMPLE_LINES}, false).mark;
+    if (spot->sample.mark.first_bytes == 0) {
+        const struct ledger_row start = {.mark = planner->texts->start(spot->file).mark, .uncounted = SAMPLE_LINES};
 
-    return sample.offset > start.start + start.first_bytes &&
-           planner->texts->compare(original->file, &(struct ledger_row){.mark = sample}, false).fit == FILE_FITS &&
+        spot->sample = planner->texts->compare(spot->file, &start, false);
+    }
+    return &spot->sample;
+}
+
+/* One line is taken for a banner. */
+static bool may_be_snapshot(struct planner *planner, struct draft *draft, struct spot *copy, struct spot *original)
+{
+    const struct file_text *sample = sample_of(planner, copy);
+    const bool has_fewer_lines = sample->fit == FILE_IS_SHORT;
+
+    return sample->mark.offset > sample->mark.start + sample->mark.first_bytes &&
+           (has_fewer_lines || sample->mark.tail_sum == sample_of(planner, original)->mark.tail_sum) &&
            draft_is_start_of(planner, draft, copy, original);
 }
 
@@ -106,7 +115,7 @@ static bool is_live_replaced(const struct planner *planner, const struct draft *
     return false;
 }
 
-static const struct spot *spot_at(const struct planner *planner, const struct listed_file *const *file)
+static struct spot *spot_at(const struct planner *planner, const struct listed_file *const *file)
 {
     return &planner->spots[(*file)->number - 1];
 }
@@ -139,8 +148,7 @@ static bool repeats_itself(const struct ledger_log *log)
     return false;
 }
 
-static void hint_at_snapshot(struct planner *planner, struct draft *draft, const struct spot *copy,
-                             const struct spot *original)
+static void hint_at_snapshot(struct planner *planner, struct draft *draft, struct spot *copy, struct spot *original)
 {
     const struct ledger_row *row = row_of(copy);
     const struct ledger_row *other = row_of(original);
@@ -165,7 +173,8 @@ static void hint_at_snapshots(struct planner *planner, struct draft *draft)
             has_unsent |= is_unsent(row);
         }
     }
-    if (!has_unsent || repeats_itself(draft->log))
+    /* Without a whole listing, a plan with new rows is held and made again. */
+    if (!has_unsent || !draft->is_listed_whole || repeats_itself(draft->log))
         return;
     qsort_r(files, count, sizeof *files, compare_files, planner);
     for (size_t i = 0; i < count; i++) {

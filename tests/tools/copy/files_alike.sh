@@ -143,6 +143,18 @@ for way in renamed packed truncated; do
     fi
 done
 
+# A long one is named too, but a rotation that only shares a long banner is not.
+begin long
+put app.log $(seq 20) first $(seq 100)
+mv long/app.log{,.2}
+put app.log $(seq 20) second $(seq 100)
+cp long/app.log{,.old}
+put app.log last
+packed
+put app.log next
+copy long
+expect "the files that were named" app.log.old "$(grep -o "app.log[.0-9a-z]*' may be a snapshot" said | cut -d"'" -f1)"
+
 # ---- a snapshot is written over the one of the day before
 begin overwritten
 for day in 1 2 3; do
