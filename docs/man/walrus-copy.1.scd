@@ -35,7 +35,8 @@ is its content after unpacking. Five rules decide what is sent:
 . A file goes on in its first topic, under any name, while it begins with the bytes that were sent.
 . If it is gone or has other bytes, a new file that begins with them goes on in its place, as after gzip, copytruncate or rsync.
   Logs can share a banner, so a file that is written anew under another log's name replaces no deleted file of under 64 KiB.
-  The command then mentions that lines may be repeated. Nor does a later rotation replace an expired one with the same lines.
+  The command then mentions that lines may be repeated.
+  If the other rotations show that a log repeats its lines, a later one does not replace an expired one.
 . A copy is not sent: an archive, a _.tmp_, _.bak_, _.backup_ or _~_, or a rotation whose text is only the start of another file.
   A file with only a banner looks the same, so the command names a copy once, unless it is the archive of a rotation.
 . Any other file is sent from its start. It joins the topic of a log file if it has that name with _.N_, _.old_ or a date after
@@ -154,6 +155,8 @@ The manual's page _limits.md_ has those that ordinary use can meet. These are ra
   which the editor has just added lines goes on where it was.
 - A link leads to one file at a time. If it has been switched twice between two runs, the file in between is sent only if its name
   is that of a rotation of the link, or an argument matches it. The run reports that file.
+- A rotation that has been gone for ten minutes is forgotten. If you restore it beside its log, it is sent again without a message,
+  so restore it elsewhere. A live file that is a copy of a rotation is also sent again.
 - rsync makes a new file of each renamed rotation. So in a mirror, one from before the first start can be sent after later lines.
 - An edit can be noticed late. A file of over 64 KiB that has also grown is compared in full only when it has doubled, is rotated
   or is idle for a day. So append corrections.

@@ -8,10 +8,14 @@
 
 constexpr unsigned WITNESSES_MAX = 8; /* other files of the log that are compared */
 
-/* Whether the row's text begins another file of the log too, or another row's text begins the heir. */
-static bool is_ambiguous(const struct planner *planner, const struct draft *draft, const struct ledger_row *row,
-                         const struct spot *heir)
+/*
+ * Expiry is likely if the row's text begins another file of the log too. It is possible if another row's text begins
+ * the heir, which a quiet day's banner does as well.
+ */
+static enum expiry judge_by_texts(const struct planner *planner, const struct draft *draft,
+                                  const struct ledger_row *row, const struct spot *heir)
 {
+    enum expiry expiry = EXPIRY_UNLIKELY;
     unsigned tries = 0;
 
     for (size_t i = draft->log->row_count; i-- > 0 && tries < WITNESSES_MAX;) {
@@ -23,13 +27,13 @@ static bool is_ambiguous(const struct planner *planner, const struct draft *draf
             continue;
         tries++;
         if (planner->texts->compare(spot_of(planner, other)->file, row, false).fit == FILE_FITS)
-            return true;
+            return EXPIRY_LIKELY;
         /* Any file of a log with a banner has only that for a moment. */
         if ((is_whole || other->mark.offset > other->mark.start + other->mark.first_bytes) &&
             planner->texts->compare(heir->file, other, false).fit == FILE_FITS)
-            return true;
+            expiry = EXPIRY_POSSIBLE;
     }
-    return false;
+    return expiry;
 }
 
 /* The first rotation with lines that has kept its row, or null. */
@@ -56,13 +60,20 @@ static bool is_next_to_expire(const struct draft *draft, const struct ledger_row
     return older->serial == row->serial;
 }
 
+/* An old rotation may also have been moved away, or packed anew by another program. */
+static bool is_next_in_series(const char *path, const char *other)
+{
+    const bool are_packed = name_is_packed(path) && name_is_packed(other);
+
+    return is_in_directory_of(path, other, false) &&
+           (!are_packed || strcmp(path + name_unpacked_bytes(path), other + name_unpacked_bytes(other)) == 0);
+}
+
 enum expiry draft_judge_expiry(const struct planner *planner, const struct draft *draft, const struct ledger_row *row,
                                const struct spot *heir)
 {
-    const struct file_status *status = &heir->file->status;
-
     /* mv, gzip and logrotate keep the time of the last line. A place of 0.4.0 has no times. */
-    if (row->state <= ROW_IDLE || draft->log->old_shape != 0 || status->modified_ns <= row->modified_ns)
+    if (row->state <= ROW_IDLE || draft->log->old_shape != 0 || heir->file->status.modified_ns <= row->modified_ns)
         return EXPIRY_UNLIKELY;
     const struct spot *oldest = oldest_kept(planner, draft);
     const bool is_oldest = oldest != nullptr && row_of(oldest) > row;
@@ -73,15 +84,10 @@ enum expiry draft_judge_expiry(const struct planner *planner, const struct draft
 
     if (is_first_archive && (draft_is_calm(draft) || !row->is_finished))
         return EXPIRY_UNLIKELY;
-    if (!is_ambiguous(planner, draft, row, heir)) {
-        /* An archive gets no late lines, so a copy that has kept its time would have the row's. */
-        const bool has_own_time = was_packed && status->modified_ns < status->born_ns;
-
-        if (!(is_short(row) || is_next_to_expire(draft, row)) || is_first_archive || draft_is_calm(draft))
-            return EXPIRY_UNLIKELY;
-        return has_own_time ? EXPIRY_LIKELY : EXPIRY_POSSIBLE;
-    }
-    return is_oldest && !is_first_archive && is_in_directory_of(path_of(heir), path_of(oldest), false)
-               ? EXPIRY_LIKELY
-               : EXPIRY_POSSIBLE;
+    const enum expiry expiry = judge_by_texts(planner, draft, row, heir);
+    if (expiry == EXPIRY_LIKELY && is_oldest && !is_first_archive && is_next_in_series(path_of(heir), path_of(oldest)))
+        return EXPIRY_LIKELY;
+    const bool may_be_chance =
+        (is_short(row) || is_next_to_expire(draft, row)) && !is_first_archive && !draft_is_calm(draft);
+    return expiry != EXPIRY_UNLIKELY || may_be_chance ? EXPIRY_POSSIBLE : EXPIRY_UNLIKELY;
 }

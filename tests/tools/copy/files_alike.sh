@@ -223,7 +223,7 @@ for day in 1 2; do
 done
 said "app.log.1.gz' begins like a rotation that is gone"
 
-# ---- a weekly job has no such file either, but its new archive has kept a time of its own
+# So is that of a weekly job, however long it is.
 begin weekly
 put app.log $(seq 1000)
 for _ in 1 2; do
@@ -234,7 +234,29 @@ for _ in 1 2; do
     put app.log $(seq 1000)
     rm weekly/app.log.1.gz
 done
-has app.log "$(seq 1000 | xargs) $(seq 1000 | xargs)"
+said "app.log.1.gz' begins like a rotation that is gone"
+
+# ---- the oldest archive is packed anew or restored with a later time, which does not make it a new rotation
+repacked() { zcat "$1" | zstd -q >"${1%.gz}.zst"; rm "$1"; }
+restored() { cp "$1" saved; rm "$1"; sleep 0.02; cp -p saved "$1"; rm saved; }
+for case in "repacked 1 - 3" "restored 1 - 3" "restored 1 2 3" "repacked ok ok ok"; do
+    read -r way first second third <<<"$case"
+    begin "${case// /_}"
+    day=0
+    for line in "$first" "$second" "$third"; do
+        put app.log banner
+        [ "$line" = - ] || put app.log "$line"
+        copy "$into"
+        mv "$into"/app.log{,-2027010$((++day))}
+        gzip "$into/app.log-2027010$day"
+        : >"$into/app.log"
+    done
+    copy "$into"
+    $way "$into/app.log-20270101.gz"
+    put app.log last
+    copy "$into"
+    has app.log "$(echo banner "$first" banner "${second#-}" banner "$third" last | xargs)"
+done
 
 # ---- each rotation is written over the last one. It has the same banner, and is shorter or has the same size
 copied_over() { cp "$into"/app.log{,.old}; }
