@@ -14,7 +14,10 @@ unpack() {
     tar -xzf "$1"
     if [[ $1 == *-backup.tar.gz ]]; then
         written=$(stat -c %Y backup)
-        walrus -D backup backup --verify log >/dev/null
+        # A restore opens the log, and would let the fixture's answers and ids expire.
+        local command=$WALRUS
+        [ ! -e shifted ] || command=./shifted
+        FAKETIME=$(printf %+d $((written + 600 - EPOCHSECONDS))) "$command" -D backup backup --verify log >/dev/null
         rm -r backup
     else
         written=$(stat -c %Y log)
