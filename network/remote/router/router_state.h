@@ -217,6 +217,7 @@ uint64_t units_hash(const char *name, size_t length);
 
 /* ---- gather.c: one operation on several shards at once ---- */
 
+/* NOLINTNEXTLINE(bugprone-tagged-union-member-count): the query chooses the member, and the code does not */
 struct shard_answer {
     struct gathering *gathering;
     uint64_t shard;
