@@ -155,8 +155,8 @@ The manual's page _limits.md_ has those that ordinary use can meet. These are ra
   which the editor has just added lines goes on where it was.
 - A link leads to one file at a time. If it has been switched twice between two runs, the file in between is sent only if its name
   is that of a rotation of the link, or an argument matches it. The run reports that file.
-- A rotation that has been gone for ten minutes is forgotten. If you restore it beside its log, it is sent again without a message,
-  so restore it elsewhere. A live file that is a copy of a rotation is also sent again.
+- A rotation that has been gone for ten minutes is forgotten. If you restore it beside its log, it is sent again without a
+  message, so restore it elsewhere. A live file that is a copy of a rotation is also sent again.
 - rsync makes a new file of each renamed rotation. So in a mirror, one from before the first start can be sent after later lines.
 - An edit can be noticed late. A file of over 64 KiB that has also grown is compared in full only when it has doubled, is rotated
   or is idle for a day. So append corrections.
