@@ -1,4 +1,4 @@
-test_file_plan = executable('test_file_plan', 'test_file_plan.c', dependencies: [tool_dep, cmocka])
+test_file_plan = executable('test_file_plan', 'test_file_plan.c', 'file_world.c', dependencies: [tool_dep, cmocka])
 test('tools copy file plan', test_file_plan, suite: 'unit', timeout: 120)
 test('tools copy file plan, long', test_file_plan, args: '1500', suite: ['unit', 'long'], timeout: 600)
 test('tools copy file store', executable('test_file_store', 'test_file_store.c', dependencies: [tool_dep, cmocka]), suite: 'unit')
