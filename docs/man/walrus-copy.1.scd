@@ -150,14 +150,17 @@ The manual's page _limits.md_ has those that ordinary use can meet. These are ra
 - A rotation with only a banner, or with the same lines as another day, can look like a copy. It is then named and not sent. That
   is common after a truncation, and rare if the log is renamed and several rotations are kept. A time in each line prevents it.
 - A snapshot under a rotation's name, such as _app.log.old_, is sent too if no run has seen it before its original was packed or
-  copied. The command mentions that, unless the snapshot has only one line. End the names of snapshots in _.bak_.
-- If an editor leaves _NAME~_ or _NAME.bak_, the log is sent again and the command mentions it. Only a log of 1 KiB or more to
-  which the editor has just added lines goes on where it was.
+  copied. The command mentions that, with rare exceptions such as a single line without a time. End the names of snapshots in
+  _.bak_.
+- If an editor leaves _NAME~_ or _NAME.bak_, the log is sent again and the command mentions it.
+- If lines have no times, a rotation that is copied without its time is mentioned, because it may be a later one with the same
+  lines. Use *cp -p* or *rsync -t*.
 - A link leads to one file at a time. If it has been switched twice between two runs, the file in between is sent only if its name
   is that of a rotation of the link, or an argument matches it. The run reports that file.
-- A rotation that has been gone for ten minutes is forgotten. If you restore it beside its log, it is sent again without a
-  message, so restore it elsewhere. A live file that is a copy of a rotation is also sent again.
-- rsync makes a new file of each renamed rotation. So in a mirror, one from before the first start can be sent after later lines.
+- A rotation that has been gone for ten minutes is forgotten. If you restore it beside its log, it is sent again, so restore it
+  elsewhere. The command mentions a file that seems older than those that were sent, but a restore without its time can hide that.
+- An archive of over 64 KiB from before the first start is not read. If *cp* or rsync makes a new file of it, that one is sent
+  after later lines.
 - An edit can be noticed late. A file of over 64 KiB that has also grown is compared in full only when it has doubled, is rotated
   or is idle for a day. So append corrections.
 - The hidden topics _copy:ledger.\*.record_ stay after a copied topic is deleted, because the command has no right to delete them.

@@ -15,12 +15,34 @@ void draft_report(struct planner *planner, const struct draft *draft, enum repor
         (struct plan_report){kind, (size_t)(draft - planner->drafts), spot != nullptr ? spot->file : nullptr, text};
 }
 
-bool draft_is_calm(const struct draft *draft)
+static bool may_be_truncated_into(const struct planner *planner, const struct spot *live, const struct spot *spot)
+{
+    const struct ledger_row *before = &live->owner->log->rows[live->row];
+
+    return spot != live && spot->file->status.modified_ns >= before->modified_ns &&
+           !has_time_before(planner, live, before->mark.offset) &&
+           planner->texts->compare(spot->file, before, false).fit == FILE_FITS;
+}
+
+bool draft_is_calm(const struct planner *planner, const struct draft *draft)
 {
     const struct spot *live = draft->live;
 
-    return live != nullptr && live->owner == draft && live->row < draft->log->row_count &&
-           draft->log->rows[live->row].state <= ROW_IDLE;
+    if (live == nullptr || live->owner != draft || live->row >= draft->log->row_count ||
+        draft->log->rows[live->row].state > ROW_IDLE)
+        return false;
+    const struct ledger_row *before = &draft->log->rows[live->row];
+    if (before->mark.first_bytes == 0 || live->file->status.modified_ns == before->modified_ns)
+        return true;
+    for (const struct spot *spot = draft->spots; spot != nullptr; spot = spot->next) {
+        if (spot->owner == nullptr && may_be_truncated_into(planner, live, spot))
+            return false;
+    }
+    for (const struct ledger_row *row = draft->plan->rows; row < draft->plan->rows + draft->plan->row_count; row++) {
+        if (row->file != 0 && may_be_truncated_into(planner, live, spot_of(planner, row)))
+            return false;
+    }
+    return true;
 }
 
 void draft_drop(struct planner *planner, struct ledger_row *row)

@@ -9,6 +9,7 @@
 #include "tools/copy/file_names.h"
 
 constexpr uint64_t ROTATION_NS = 60 * FILE_SECOND_NS; /* between two steps of one rotation, at most */
+constexpr uint64_t GONE_S = 600;                      /* for which a row outlives its file */
 
 /* What the plan has found out about one file. */
 struct spot {
@@ -131,6 +132,24 @@ static inline bool is_short(const struct ledger_row *row)
     return row->mark.offset - row->mark.start < FILE_SHORT_BYTES;
 }
 
+/* False also if the row has lines left, because nothing shows it then. */
+static inline bool row_was_packed(const struct ledger_row *row)
+{
+    return row->is_finished && row->size != row->mark.offset;
+}
+
+/* Whether it is of a large archive that was left out, so that it has no mark. */
+static inline bool row_is_unread(const struct ledger_row *row)
+{
+    return row->is_finished && row->mark.first_bytes == 0 && row->size > FILE_SMALL_BYTES;
+}
+
+/* Lines that state their times are written only once. Others, such as a banner or "done", can begin any file. */
+static inline bool has_time_before(const struct planner *planner, const struct spot *spot, uint64_t offset)
+{
+    return planner->texts->start(spot->file).timed_offset < offset;
+}
+
 static inline bool has_no_line_yet(const struct ledger_log *log)
 {
     return log->row_count == 0 || (log->row_count == 1 && log->rows[0].mark.first_bytes == 0);
@@ -182,8 +201,11 @@ static inline bool is_free(const struct spot *spot)
 void draft_report(struct planner *planner, const struct draft *draft, enum report_kind kind, const struct spot *spot,
                   struct file_text text);
 
-/* Whether the live file goes on in the live row of the ledger. */
-bool draft_is_calm(const struct draft *draft);
+/*
+ * Whether the live file goes on in the live row of the ledger. That says nothing if a rotation fits that row too and
+ * its lines have no times, because the log may have been truncated and begin with the same lines again.
+ */
+bool draft_is_calm(const struct planner *planner, const struct draft *draft);
 
 /* Gives the row to the file, or ends the row. */
 void draft_claim(struct draft *draft, struct ledger_row *row, struct spot *spot);
@@ -226,12 +248,21 @@ void draft_follow_rows(struct planner *planner, struct draft *draft);
 void draft_find_heirs(struct planner *planner, struct draft *draft);
 void draft_find_unrelated_heirs(struct planner *planner, struct draft *draft, size_t free_count);
 
-/* Whether the row's file has expired, although `heir` fits it. If that is likely, `heir` is a new file. */
-enum expiry : uint8_t { EXPIRY_UNLIKELY, EXPIRY_POSSIBLE, EXPIRY_LIKELY };
-enum expiry draft_judge_expiry(const struct planner *planner, const struct draft *draft, const struct ledger_row *row,
-                               const struct spot *heir);
+/* Whether a file of the log other than `heir` begins with the row's text too, which then does not identify a file. */
+bool draft_has_recurred(const struct planner *planner, const struct draft *draft, const struct ledger_row *row,
+                        const struct spot *heir);
+
+/* Whether the row's file has expired, and `heir` is a new rotation that only fits the row. */
+bool draft_has_expired(const struct planner *planner, const struct draft *draft, const struct ledger_row *row,
+                       const struct spot *heir);
 
 /* For rule 5. Call it when each file has its row, and before the missing ones are judged. */
 void draft_give_hints(struct planner *planner, struct draft *draft);
+
+/*
+ * A log whose live file was missing, empty or only a banner does not show that it was rotated. Its lines may then be in
+ * a file that no rule knows, such as NAME.bak. Call it for each file whose name begins with the log's.
+ */
+void draft_hint_at_namesake(struct planner *planner, struct draft *draft, const struct spot *spot);
 
 #endif

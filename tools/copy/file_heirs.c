@@ -70,9 +70,9 @@ static void follow_row(struct planner *planner, struct draft *draft, struct ledg
     if (spot == nullptr || spot->owner == draft || may_be_other_file(planner, draft, row, spot) ||
         is_edited(planner, draft, row, spot))
         return;
-    /* A compressor sets the time back when it has finished. An archive that was left out has no mark to compare. */
+    /* A compressor sets the time back when it has finished. A large one that was left out has no mark. */
     const bool is_same_archive = name_is_packed(path_of(spot)) && row->is_finished && file->status.born_ns != 0 &&
-                                 (file->status.modified_ns < row->modified_ns || row->mark.first_bytes == 0);
+                                 (file->status.modified_ns < row->modified_ns || row_is_unread(row));
     const bool is_unchanged = file->status.size == row->size && row->uncounted == 0 &&
                               (file->status.modified_ns == row->modified_ns || is_same_archive);
     const bool is_wanted_now = row->state == ROW_LEFT_OUT && spot->is_matched && draft->log->begins == FROM_START;
@@ -84,14 +84,16 @@ static void follow_row(struct planner *planner, struct draft *draft, struct ledg
         has_no_line_yet(draft->log) &&
         (is_guest(planner, spot, draft) || (is_deleted(spot) && file->status.size > 0 && draft->live == nullptr));
     /* A chain of cp can write the next rotation over an empty one. The file may then take that one's row. */
-    const bool was_spent = row->state == ROW_COPY || (row->state > ROW_IDLE && row->size == 0 &&
-                                                      spot->tie.kin == KIN_ROTATED && is_tied(planner, spot, draft));
+    const bool was_spent = row->state == ROW_COPY ||
+                           (row->state > ROW_IDLE && row->mark.first_bytes == 0 && is_tied(planner, spot, draft) &&
+                            !name_is_temporary(path_of(spot)) && spot != draft->live);
 
     spot->is_changed |= !is_unchanged;
     if (is_wanted_now || is_handed_over || (!is_unchanged && was_spent)) {
         draft_drop(planner, row);
     } else if (is_unchanged || (row->mark.first_bytes > 0 && still_fits(planner, draft, row, spot))) {
         draft_claim(draft, row, spot);
+        row->modified_ns = is_unchanged ? file->status.modified_ns : row->modified_ns;
     } else if (row->mark.first_bytes == 0 && spot == draft->live) {
         /* It becomes a new file, after any copy that was made of it. If it is empty again, there must be such a copy.
          */
@@ -191,6 +193,15 @@ static bool may_be_next_file(const struct planner *planner, const struct ledger_
     return !was_renamed && (has_grown_slowly || sent_bytes <= text->mark.first_bytes);
 }
 
+/* A banner also fits the rotations and snapshots of other days, which go on with lines of their own. */
+static bool cannot_have_grown(const struct ledger_row *row, const struct spot *heir)
+{
+    const bool is_older = heir->file->status.modified_ns < row->modified_ns && row->mark.has_sum;
+    const bool is_over = row->state == ROW_ROTATED && row->is_finished;
+
+    return row->state == ROW_COPY || (is_over && (is_older || (row->gone_s != 0 && is_short(row))));
+}
+
 static bool inherit(struct planner *planner, struct draft *draft, struct ledger_row *row, struct spot *spot,
                     enum file_fit wanted)
 {
@@ -202,11 +213,10 @@ static bool inherit(struct planner *planner, struct draft *draft, struct ledger_
         return false;
     if (!is_tied(planner, spot, draft) && may_be_new_log(planner, row, spot)) {
         if (spot->owner == nullptr)
-            draft_report(planner, &planner->drafts[spot->tie.log], REPORT_NEW_OR_COPY, spot, text);
+            draft_report(planner, draft, REPORT_NEW_OR_COPY, spot, text);
         return false;
     }
-    const enum expiry expiry = draft_judge_expiry(planner, draft, row, spot);
-    if (expiry == EXPIRY_LIKELY)
+    if (draft_has_expired(planner, draft, row, spot))
         return false;
     /* A banner also fits the archive that is being made of another file. */
     if (wanted == FILE_IS_SHORT || (row->mark.offset < FILE_SMALL_BYTES && row->state != ROW_COPY)) {
@@ -226,9 +236,10 @@ static bool inherit(struct planner *planner, struct draft *draft, struct ledger_
         return false;
     }
     const bool is_same_text = !text.is_packed && text.mark.offset == spot->file->status.size;
-    const struct file_text end = row->state >= ROW_COPY && !is_same_text ? planner->texts->end(spot->file) : text;
-    /* A file that has more than a copy had is not a copy. */
-    if (row->state == ROW_COPY && end.mark.offset != text.mark.offset)
+    const bool must_be_equal = cannot_have_grown(row, spot);
+    const bool needs_end = (must_be_equal || row->state == ROW_LEFT_OUT) && !is_same_text;
+    const struct file_text end = needs_end ? planner->texts->end(spot->file) : text;
+    if (must_be_equal && end.mark.offset != text.mark.offset)
         return false;
     /* The row's own file may have moved to a directory below, and this one may only begin like it. */
     draft->needs_whole_listing = true;
@@ -236,8 +247,6 @@ static bool inherit(struct planner *planner, struct draft *draft, struct ledger_
         draft->has_doubt = true;
         draft_report(planner, draft, REPORT_SAME_BANNER, spot, text);
     }
-    if (expiry == EXPIRY_POSSIBLE)
-        draft_report(planner, draft, REPORT_MAY_HAVE_EXPIRED, spot, text);
     if (spot->owner != nullptr)
         draft_drop(planner, row_of(spot));
     if (row->file != 0)
@@ -323,12 +332,14 @@ static void take_over_from_live(struct planner *planner, struct draft *draft, st
     struct ledger_row *row = row_of(live);
     const struct ledger_row *before = &draft->log->rows[live->row];
     const bool is_archive = name_is_packed(path_of(copy)) && is_gone(planner, before);
+    /* Without a birth time, nothing shows that the live file is older than an archive, so that is no copy of it. */
+    const bool is_sent_anyway = is_archive || (name_is_packed(path_of(copy)) && live->file->status.born_ns == 0);
 
     if (row->mark.first_bytes == 0 || before->mark.offset >= FILE_SMALL_BYTES || is_old(draft, copy) ||
         live->file->status.modified_ns == before->modified_ns || !(is_archive || is_tied(planner, copy, draft)) ||
         copy->file->status.changed_ns + ROTATION_NS < before->modified_ns ||
         planner->texts->compare(copy->file, before, true).fit != FILE_FITS ||
-        (!is_archive && draft_is_start_of(planner, draft, copy, live)))
+        (!is_sent_anyway && draft_is_start_of(planner, draft, copy, live)))
         return;
     const struct ledger_row now = *row;
 

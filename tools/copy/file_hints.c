@@ -25,8 +25,8 @@ static void hint_at_late_lines(struct planner *planner, struct draft *draft)
 
         if (row->state > ROW_ROTATED)
             continue;
-        if (row->state == ROW_ROTATED && row->is_finished && later_ns != 0 && row->modified_ns > later_ns &&
-            has_just_gone(draft, i)) {
+        if (row->state == ROW_ROTATED && row->is_finished && !row_was_packed(row) && later_ns != 0 &&
+            row->modified_ns > later_ns && has_just_gone(draft, i)) {
             draft->has_doubt = true;
             draft_report(planner, draft, REPORT_WRITER_STAYED, nullptr, (struct file_text){.mark = row->mark});
         }
@@ -74,9 +74,78 @@ static void hint_at_expiry(struct planner *planner, struct draft *draft)
         draft_report(planner, draft, REPORT_OLDEST_ROTATION, heir, (struct file_text){});
 }
 
+static bool was_live(const struct ledger_row *row)
+{
+    return row->state <= ROW_IDLE && row->gone_s == 0;
+}
+
+/*
+ * A rotation's row has gone on in a file with a later time. That may be a later rotation with the same first lines,
+ * which has taken the place of an expired one.
+ */
+static void hint_at_later_rotation(struct planner *planner, struct draft *draft, const struct ledger_row *before,
+                                   const struct spot *spot)
+{
+    const struct file_status *status = &spot->file->status;
+
+    if (was_live(before) || (before->mark.first_bytes == 0 && !row_is_unread(before)) ||
+        status->modified_ns <= before->modified_ns || (before->gone_s == 0 && draft->is_calm))
+        return;
+    /* A writer needs a moment to leave its file, and a compressor to pack it. */
+    const bool has_grown = status->id == before->id && status->size > before->size;
+    const bool is_first_archive = name_is_packed(path_of(spot)) && !row_was_packed(before);
+    const bool is_same_rotation =
+        (has_grown || is_first_archive) && !file_has_rested(before->modified_ns, status->modified_ns, ROTATION_NS);
+    const bool is_explained = is_same_rotation || has_time_before(planner, spot, before->mark.offset);
+
+    if (!is_explained || (before->is_finished && draft_has_recurred(planner, draft, before, spot)))
+        draft_report(planner, draft, REPORT_MAY_HAVE_EXPIRED, spot, (struct file_text){});
+}
+
 static bool is_unsent(const struct ledger_row *row)
 {
     return row->serial == 0 && !row->is_finished;
+}
+
+/* An editor can rename the log to a backup, and write it anew. Others rotate to NAME.bak. */
+static void hint_at_edit(struct planner *planner, struct draft *draft, const struct ledger_row *before,
+                         const struct spot *backup)
+{
+    const struct spot *live = draft->live;
+
+    if (before->state > ROW_IDLE || before->mark.first_bytes == 0 || !is_backup(backup) || live == nullptr ||
+        live->owner != draft || !is_unsent(row_of(live)) || row_of(live)->mark.first_bytes == 0)
+        return;
+    if (before->mark.first_sum == row_of(live)->mark.first_sum || fnmatch("*~", path_of(backup), 0) == 0 ||
+        (before->id == backup->file->status.id && made_ns(&live->file->status) < backup->file->status.changed_ns))
+        draft_report(planner, draft, REPORT_EDITED, live, (struct file_text){});
+}
+
+/* The ledger forgets a rotation soon after it has gone, so one that is restored looks new. */
+static void hint_at_older_files(struct planner *planner, struct draft *draft)
+{
+    const struct listed_file *last = nullptr; /* of the rotations that were sent */
+    uint64_t first_ns = 0;
+
+    for (size_t i = 0; i < draft->plan->row_count; i++) {
+        const struct ledger_row *row = &draft->plan->rows[i];
+
+        if (first_ns == 0 && i < draft->log->row_count && row->state <= ROW_ROTATED &&
+            (row->file != 0 || was_live(row)))
+            first_ns = draft->log->rows[i].modified_ns;
+        if (row->file == 0 || row->state == ROW_COPY)
+            continue;
+        const struct spot *spot = spot_of(planner, row);
+        const bool has_earlier_date = last != nullptr && file_name_has_earlier_date(spot->file, last);
+        const bool is_out_of_turn =
+            is_unsent(row) && (row->modified_ns < first_ns || (draft->is_calm && name_is_packed(path_of(spot))));
+
+        if (!row->is_finished && row->mark.first_bytes > 0 && spot != draft->live &&
+            (has_earlier_date || is_out_of_turn))
+            draft_report(planner, draft, REPORT_OLDER, spot, (struct file_text){});
+        if (i < draft->log->row_count && !has_earlier_date && spot != draft->live)
+            last = spot->file;
+    }
 }
 
 /* The mark after the file's first lines. It spares reading two files in full that only share a banner. */
@@ -90,13 +159,14 @@ static const struct file_text *sample_of(const struct planner *planner, struct s
     return &spot->sample;
 }
 
-/* One line is taken for a banner. */
+/* One line without a time is taken for a banner. */
 static bool may_be_snapshot(struct planner *planner, struct draft *draft, struct spot *copy, struct spot *original)
 {
     const struct file_text *sample = sample_of(planner, copy);
     const bool has_fewer_lines = sample->fit == FILE_IS_SHORT;
 
-    return sample->mark.offset > sample->mark.start + sample->mark.first_bytes &&
+    return (sample->mark.offset > sample->mark.start + sample->mark.first_bytes ||
+            has_time_before(planner, copy, sample->mark.offset)) &&
            (has_fewer_lines || sample->mark.tail_sum == sample_of(planner, original)->mark.tail_sum) &&
            draft_is_start_of(planner, draft, copy, original);
 }
@@ -131,21 +201,23 @@ static int compare_files(const void *a, const void *b, void *planner)
     return (left->modified_ns > right->modified_ns) - (left->modified_ns < right->modified_ns);
 }
 
-/* Whether two files that were sent close together had the same text. Equal files then need no mention each day. */
-static bool repeats_itself(const struct ledger_log *log)
+/* Whether two files that were sent had this one's text too. Equal files then need no mention each day. */
+static bool is_usual_text(const struct planner *planner, const struct ledger_log *log, const struct spot *spot)
 {
-    for (size_t i = 0; i < log->row_count; i++) {
-        const struct ledger_row *row = &log->rows[i];
+    const struct file_mark end = planner->texts->end(spot->file).mark;
+    unsigned count = 0;
 
-        for (size_t k = i + 1; k < log->row_count && k <= i + NEIGHBOURS; k++) {
-            const struct ledger_row *other = &log->rows[k];
+    for (const struct ledger_row *row = log->rows; row < log->rows + log->row_count; row++)
+        count += row->state == ROW_ROTATED && row->mark.offset == end.offset && row->mark.tail_sum == end.tail_sum;
+    return count > 1 && !has_time_before(planner, spot, end.offset);
+}
 
-            if (row->state == ROW_ROTATED && other->state == ROW_ROTATED && row->mark.offset > row->mark.start &&
-                row->mark.offset == other->mark.offset && row->mark.tail_sum == other->mark.tail_sum)
-                return true;
-        }
-    }
-    return false;
+/* The rest of the live file, and the late lines of a rotation, are in no snapshot that is sent with them. */
+static bool may_repeat_lines(const struct draft *draft, const struct spot *spot)
+{
+    const struct ledger_row *row = row_of(spot);
+
+    return is_unsent(row) || (!row->is_finished && spot != draft->live);
 }
 
 static void hint_at_snapshot(struct planner *planner, struct draft *draft, struct spot *copy, struct spot *original)
@@ -153,8 +225,9 @@ static void hint_at_snapshot(struct planner *planner, struct draft *draft, struc
     const struct ledger_row *row = row_of(copy);
     const struct ledger_row *other = row_of(original);
 
-    if (row->mark.first_sum == other->mark.first_sum && copy != draft->live && (is_unsent(row) || is_unsent(other)) &&
-        may_be_snapshot(planner, draft, copy, original))
+    if (row->mark.first_sum == other->mark.first_sum && copy != draft->live &&
+        (may_repeat_lines(draft, copy) || may_repeat_lines(draft, original)) &&
+        may_be_snapshot(planner, draft, copy, original) && !is_usual_text(planner, draft->log, copy))
         draft_report(planner, draft, REPORT_SNAPSHOT, copy, (struct file_text){});
 }
 
@@ -168,13 +241,14 @@ static void hint_at_snapshots(struct planner *planner, struct draft *draft)
 
     for (const struct ledger_row *row = draft->plan->rows; row < draft->plan->rows + draft->plan->row_count; row++) {
         if (row->file != 0 && row->state <= ROW_ROTATED && row->mark.first_bytes > 0 &&
-            (takes_live || spot_of(planner, row) != draft->live)) {
+            (takes_live || spot_of(planner, row) != draft->live ||
+             has_time_before(planner, draft->live, row->mark.start + 1))) {
             files[count++] = spot_of(planner, row)->file;
-            has_unsent |= is_unsent(row);
+            has_unsent |= may_repeat_lines(draft, spot_of(planner, row));
         }
     }
     /* Without a whole listing, a plan with new rows is held and made again. */
-    if (!has_unsent || !draft->is_listed_whole || repeats_itself(draft->log))
+    if (!has_unsent || !draft->is_listed_whole)
         return;
     qsort_r(files, count, sizeof *files, compare_files, planner);
     for (size_t i = 0; i < count; i++) {
@@ -190,9 +264,54 @@ void draft_give_hints(struct planner *planner, struct draft *draft)
     hint_at_snapshots(planner, draft);
     if (draft->log->standing != LOG_OURS || draft->log->old_shape != 0 || planner->has_failed)
         return;
+    for (size_t i = 0; i < draft->log->row_count; i++) {
+        const struct ledger_row *row = &draft->plan->rows[i];
+
+        if (row->file == 0)
+            continue;
+        hint_at_later_rotation(planner, draft, &draft->log->rows[i], spot_of(planner, row));
+        hint_at_edit(planner, draft, &draft->log->rows[i], spot_of(planner, row));
+    }
+    hint_at_older_files(planner, draft);
     hint_at_late_lines(planner, draft);
     if (draft->live == nullptr || draft->live->owner != draft)
         return;
     hint_at_truncation(planner, draft);
     hint_at_expiry(planner, draft);
+}
+
+/* Whether lines of the file would be missing if it were a rotation of another log. */
+static bool may_be_passed_over(const struct spot *spot)
+{
+    if (spot->owner == nullptr)
+        return spot->tie.kin == KIN_NONE && spot->file->names->reason == NAME_NEAR;
+    /* A backup that is a log of its own seems to grow if the next one begins alike. */
+    return is_backup(spot) && spot == spot->owner->live && row_of(spot)->serial != 0 &&
+           spot->file->status.modified_ns != spot->owner->log->rows[spot->row].modified_ns;
+}
+
+void draft_hint_at_namesake(struct planner *planner, struct draft *draft, const struct spot *spot)
+{
+    const struct ledger_log *log = draft->log;
+    size_t last = log->row_count;
+
+    if (!may_be_passed_over(spot) || log->standing != LOG_OURS || log->old_shape != 0)
+        return;
+    while (last > 0 && log->rows[last - 1].state > ROW_ROTATED)
+        last--;
+    const struct ledger_row *before = last > 0 ? &log->rows[last - 1] : &(struct ledger_row){.state = ROW_ROTATED};
+    const bool goes_on =
+        last > 0 && draft->live != nullptr && draft->plan->rows[last - 1].file == draft->live->file->number;
+
+    if (spot->file->status.modified_ns < before->modified_ns ||
+        (goes_on && (draft->live->file->status.modified_ns == before->modified_ns ||
+                     has_time_before(planner, draft->live, before->mark.offset))))
+        return;
+    /* A follower sees each new log while it is empty, and other logs can have longer names. */
+    const bool is_likely =
+        was_live(before) && before->mark.first_bytes > 0
+            ? planner->texts->compare(spot->file, before, true).fit == FILE_FITS
+            : (is_backup(spot) || !planner->input->follows) && planner->texts->start(spot->file).kind == FILE_IS_TEXT;
+    if (is_likely)
+        draft_report(planner, draft, REPORT_NAMESAKE, spot, (struct file_text){});
 }

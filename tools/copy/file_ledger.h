@@ -179,6 +179,7 @@ struct file_text {
     bool is_packed;
     enum file_fit fit;
     struct file_mark mark;
+    uint64_t timed_offset; /* of a start: where the first line that states a time begins, or UINT64_MAX */
 };
 
 /* Questions about the files as they are now, which may be later than the listing. */
@@ -223,7 +224,8 @@ enum report_kind : uint8_t {
     REPORT_SNAPSHOT,
     REPORT_TOUCHED,
     REPORT_EDITED,
-    REPORT_EDITED_END,
+    REPORT_OLDER,
+    REPORT_NAMESAKE,
     REPORT_GONE, /* this and all after it fail a single run */
     REPORT_REWRITTEN,
     REPORT_STILL_EMPTY, /* but with a new time */

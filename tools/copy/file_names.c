@@ -276,6 +276,18 @@ static struct file_tie tie_file(const struct tying *tying, const struct listed_f
     return best;
 }
 
+/* The longest path counts. */
+static struct file_tie find_namesake(const struct tying *tying, const char *path)
+{
+    struct file_tie tie = {};
+
+    for (const char *end = strchr(path, '\0') - 1; end > basename(path) && tie.kin == KIN_NONE; end--) {
+        if (strchr(".-_~", *end) != nullptr)
+            tie = find_alias(tying, path, (size_t)(end - path), KIN_DISTANT);
+    }
+    return tie;
+}
+
 bool file_names_tie(const struct plan_input *input, struct file_ties *ties)
 {
     struct tying tying = {input, .items = calloc(4 * input->log_count + 1, sizeof *tying.items)};
@@ -304,8 +316,11 @@ bool file_names_tie(const struct plan_input *input, struct file_ties *ties)
 
         *own = (struct file_ties){tie_file(&tying, file, true)};
         own->apart = own->near.kin == KIN_DISTANT ? tie_file(&tying, file, false) : own->near;
-        for (const struct listed_name *name = file->names; name != nullptr; name = name->next)
+        for (const struct listed_name *name = file->names; name != nullptr; name = name->next) {
             own->is_matched |= name->reason == NAME_MATCHED;
+            if (own->namesake.kin == KIN_NONE)
+                own->namesake = find_namesake(&tying, name->path);
+        }
     }
     HASH_CLEAR(hh, tying.table);
     free(tying.items);
@@ -350,6 +365,14 @@ static struct label label_of(const struct listed_file *file)
     for (; label.kind == LABEL_DATE && digits < TIME_DIGITS; digits++)
         label.value *= 10;
     return label;
+}
+
+bool file_name_has_earlier_date(const struct listed_file *file, const struct listed_file *other)
+{
+    const struct label first = label_of(file);
+    const struct label second = label_of(other);
+
+    return first.kind == LABEL_DATE && second.kind == LABEL_DATE && first.value < second.value;
 }
 
 static bool is_packed(const struct listed_file *file)

@@ -22,9 +22,10 @@ struct file_tie {
 };
 
 struct file_ties {
-    struct file_tie near;  /* the log that the file's names point to */
-    struct file_tie apart; /* the same without KIN_DISTANT */
-    bool is_matched;       /* by an argument */
+    struct file_tie near;     /* the log that the file's names point to */
+    struct file_tie apart;    /* the same without KIN_DISTANT */
+    struct file_tie namesake; /* the log whose path begins the file's, as with NAME.bak */
+    bool is_matched;          /* by an argument */
 };
 
 /* Fills ties[N - 1] for the file with the number N. False without memory. */
@@ -44,6 +45,9 @@ bool file_name_is_lock(const char *path);
 
 /* Writes the next path of which `path` is a rotation, the longest first. Begin with *cut = 0. False at the end. */
 bool file_name_next_base(const char *path, size_t *cut, char base[PATH_MAX]);
+
+/* False also if one of the two has no date that begins with the year. */
+bool file_name_has_earlier_date(const struct listed_file *file, const struct listed_file *other);
 
 /*
  * Sorts rotated files of one log, oldest first. `known` is the rotation before them, or null. False if

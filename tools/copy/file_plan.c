@@ -6,45 +6,21 @@
 #include "tools/copy/file_draft.h"
 
 constexpr uint64_t DOUBT_NS = FILE_SECOND_NS / 10; /* between the two looks that must miss a file */
-constexpr uint64_t GONE_S = 600;                   /* for which a row outlives its file */
 constexpr uint64_t ALL_GONE_S = 7 * 86'400;        /* if no file of the log can be read, as on a disk that is away */
 constexpr unsigned RETRIES_MAX = 4;                /* of a listing, so that a log that keeps changing is sent too */
 
 /* ---- rule 4: every other file that an argument matches, or that is a new rotation, is sent from its start ---- */
 
-/* An archive is not read, because it cannot grow. */
+/* A large archive is not read, because that would delay the first start. Its size must then identify its text. */
 static void skip(struct planner *planner, struct draft *draft, struct spot *spot, enum row_state state)
 {
-    const struct file_text end = name_is_packed(path_of(spot)) ? (struct file_text){} : planner->texts->end(spot->file);
+    const bool is_large_archive = name_is_packed(path_of(spot)) && spot->file->status.size > FILE_SMALL_BYTES;
+    const struct file_text end = is_large_archive ? (struct file_text){} : planner->texts->end(spot->file);
     struct ledger_row *row = draft_add_row(planner, draft, spot, state, &end.mark);
 
     (void)is_answer(draft, &end);
     if (row != nullptr)
         row->is_finished = true;
-}
-
-/*
- * An editor can rename the log to a backup and write it anew. The backup goes on by rule 1, so the live file begins
- * after the lines that both have. Others rotate to NAME.bak, so a short text counts as a banner.
- */
-static void pass_edited_lines(struct planner *planner, struct draft *draft, struct file_text *text)
-{
-    const struct file_status *status = &draft->live->file->status;
-
-    for (size_t i = 0; i < draft->log->row_count && text->kind == FILE_IS_TEXT; i++) {
-        const struct ledger_row *row = &draft->plan->rows[i];
-        const struct spot *backup = row->file != 0 ? spot_of(planner, row) : nullptr;
-
-        if (row->state > ROW_IDLE || row->mark.first_bytes == 0 || backup == nullptr || !is_backup(backup))
-            continue;
-        if (backup->file->status.size >= FILE_SHORT_BYTES && draft_is_start_of(planner, draft, backup, draft->live)) {
-            text->mark = planner->texts->end(backup->file).mark;
-            draft_report(planner, draft, REPORT_EDITED_END, draft->live, *text);
-        } else if (row->mark.first_sum == text->mark.first_sum || path_of(backup)[strlen(path_of(backup)) - 1] == '~' ||
-                   (row->id == draft->log->rows[i].id && made_ns(status) < backup->file->status.changed_ns)) {
-            draft_report(planner, draft, REPORT_EDITED, draft->live, *text);
-        }
-    }
 }
 
 static void admit(struct planner *planner, struct spot *spot, const struct file_ties *ties)
@@ -106,8 +82,6 @@ static void admit(struct planner *planner, struct spot *spot, const struct file_
     }
     if (is_readable) {
         spot->tie = tie;
-        if (spot == draft->live)
-            pass_edited_lines(planner, draft, &text);
         if (!text.is_packed || !draft_replace_original(planner, draft, spot, &text))
             (void)draft_add_row(planner, draft, spot, ROW_ROTATED, &text.mark);
     } else if (!is_deleted(spot)) {
@@ -156,6 +130,12 @@ static void defer_new_rows(struct planner *planner, struct draft *draft)
     draft->plan->is_unsure = true;
 }
 
+static bool is_empty_archive(const struct planner *planner, const struct spot *spot)
+{
+    return name_is_packed(path_of(spot)) && row_of(spot)->mark.first_bytes == 0 &&
+           planner->texts->end(spot->file).mark.first_bytes == 0;
+}
+
 /* Gives the new rows their serials: the rotated files first, then renamecopy's NAME.tmp, and the live file last. */
 static void order_rows(struct planner *planner, struct draft *draft)
 {
@@ -173,7 +153,7 @@ static void order_rows(struct planner *planner, struct draft *draft)
             continue;
         if (!is_new(&rows[i]))
             known = rows[i].state != ROW_COPY ? spot->file : known;
-        else if (rows[i].is_finished && rows[i].size > 0)
+        else if ((rows[i].is_finished && rows[i].size > 0) || is_empty_archive(planner, spot))
             rows[i].serial = ++draft->serial;
         else
             planner->sorted[count++] = spot->file;
@@ -287,12 +267,10 @@ static void judge_present(struct planner *planner, struct draft *draft, struct l
     if (row->state >= ROW_COPY)
         return;
     /* If a copy has taken the file's old row, the same bytes are sent again and nothing is missing. */
-    if (spot->has_same_bytes && !is_new(row) && (was_live || !draft->is_calm)) {
-        const bool fails = was_live && status->size < FILE_SHORT_BYTES;
-
+    if (spot->has_same_bytes && !is_new(row) && was_live) {
         /* A write sets the time before the size. */
         draft->has_doubt = true;
-        draft_report(planner, draft, fails ? REPORT_SAME_BYTES : REPORT_TOUCHED, spot,
+        draft_report(planner, draft, status->size < FILE_SHORT_BYTES ? REPORT_SAME_BYTES : REPORT_TOUCHED, spot,
                      (struct file_text){.mark = row->mark});
     }
     if (is_deleted(spot) && row_has_work(row, spot->file)) {
@@ -480,7 +458,7 @@ static void make(struct planner *planner, const struct file_ties *ties)
     }
     for (struct draft *draft = planner->drafts; draft < end; draft++) {
         draft_find_unrelated_heirs(planner, draft, free_count);
-        draft->is_calm = draft_is_calm(draft);
+        draft->is_calm = draft_is_calm(planner, draft);
     }
     for (const struct spot *spot = planner->spots; spot < planner->spots + planner->spot_count; spot++) {
         if (spot->owner != nullptr && is_guest(planner, spot, spot->owner))
@@ -491,6 +469,10 @@ static void make(struct planner *planner, const struct file_ties *ties)
             if (spot->owner == nullptr && spot->tie.kin != KIN_NONE && turn_of(planner, spot) == turn)
                 admit(planner, spot, &ties[spot - planner->spots]);
         }
+    }
+    for (size_t i = 0; i < planner->spot_count; i++) {
+        if (ties[i].namesake.kin != KIN_NONE)
+            draft_hint_at_namesake(planner, &planner->drafts[ties[i].namesake.log], &planner->spots[i]);
     }
     for (struct draft *draft = planner->drafts; draft < end; draft++)
         judge(planner, draft);

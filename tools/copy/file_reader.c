@@ -8,6 +8,7 @@
 #include "service/base/clock.h"
 #include "service/base/crc.h"
 #include "service/parse/binary.h"
+#include "service/parse/line_stamp.h"
 #include "tools/copy/copy_names.h"
 #include "tools/copy/copy_place.h"
 #include "tools/copy/file_unpacker.h"
@@ -366,6 +367,23 @@ enum file_fit file_compare(struct file_reader *reader, const struct file_mark *m
 
 /* ---- the questions of the plan ---- */
 
+/* It looks only at the first lines. */
+static uint64_t find_timed_line(struct file_reader *reader, uint64_t start)
+{
+    const struct walrus_slice head = read_text(reader, start, SAMPLE_BYTES);
+    const char *const bytes = head.data;
+
+    for (size_t at = 0; at < head.length;) {
+        const char *newline = memchr(bytes + at, '\n', head.length - at);
+        const size_t length = newline != nullptr ? (size_t)(newline - bytes) - at : head.length - at;
+
+        if (line_stamp_find(bytes + at, length, &(struct line_stamp){}))
+            return start + at;
+        at += length + 1;
+    }
+    return UINT64_MAX;
+}
+
 static struct file_text examine(const struct listed_file *listed, bool is_end)
 {
     struct source_file *file = (struct source_file *)listed;
@@ -376,11 +394,13 @@ static struct file_text examine(const struct listed_file *listed, bool is_end)
         return *text;
     file_reader_open(&reader, listed);
     reader.size = MIN(reader.size, listed->status.size);
-    *text = (struct file_text){.is_packed = reader.unpacker != nullptr};
+    *text = (struct file_text){.is_packed = reader.unpacker != nullptr, .timed_offset = UINT64_MAX};
     if (reader.error == 0)
         text->kind = file_mark_start(&reader, &text->mark, is_end);
     if (is_end && text->kind == FILE_IS_TEXT)
         file_mark_end(&reader, &text->mark, true);
+    else if (text->kind == FILE_IS_TEXT)
+        text->timed_offset = find_timed_line(&reader, text->mark.start);
     text->error = reader.error;
     file->has_text[is_end] = text->error == 0 || text->error == EBADMSG;
     file_reader_close(&reader);

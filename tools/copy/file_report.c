@@ -92,8 +92,10 @@ void file_tell_report(struct route *route, const struct plan_report *report)
             "names that end in .bak",
         [REPORT_EDITED] = "has replaced a file that is now a backup, and is copied from its start; if it was edited, "
                           "lines are repeated, so append corrections",
-        [REPORT_EDITED_END] = "begins with all lines of its backup, so only the rest is sent; if the backup is a "
-                              "rotation, lines are missing, so give it a number or a date",
+        [REPORT_OLDER] = "seems older than files that were sent, and is sent after them; if it was restored, lines are "
+                         "repeated, so restore rotations elsewhere",
+        [REPORT_NAMESAKE] = "may be a rotation of this log, and lines are then missing; give rotations a number or a "
+                            "date, or --exclude it",
         [REPORT_TOUCHED] = "has a new time and no new lines; if it was written again with the same bytes, those are "
                            "missing, so append to a log",
         [REPORT_REWRITTEN] =

@@ -259,6 +259,12 @@ bool copier_look(bool may_stop, void (*meanwhile)(void))
         log->rows = own->rows;
         log->row_count = own->row_count;
         log->standing = LOG_OURS;
+        for (size_t k = 0; k < own->row_count; k++) {
+            const struct listed_file *file = file_listing_find(&listing, own->rows[k].id);
+
+            if (file != nullptr && own->rows[k].state <= ROW_ROTATED && strstr(file->names->path, "/old/") != nullptr)
+                log->directory = directories[1];
+        }
         for (size_t k = 0; k < own->row_count && send_row(&listing, &own->rows[k], &world.topics[i], may_stop); k++)
             continue;
         own->rows = nullptr;

@@ -187,15 +187,115 @@ for ending in .bak '~'; do
     copy "$into/app.log"
     sed -i"$ending" '$a added' "$into/app.log"
     copy "$into/app.log"
-    said "app.log' begins with all lines of its backup"
+    said "app.log' has replaced a file that is now a backup.*repeated"
     put "app.log$ending" late
     copy "$into/app.log"
-    has app.log "$(seq 1000 | xargs) added late"
+    has app.log "$(seq 1000 | xargs) $(seq 1000 | xargs) added late"
 
     sed -i"$ending" 's/^1$/one/' "$into/app.log"
     copy "$into/app.log"
     said "app.log' has replaced a file that is now a backup.*repeated"
 done
+
+# ---- a job that rotates to such a name loses nothing if it prints the same each time
+begin moved-aside
+for _ in 1 2 3; do
+    put app.log $(seq 1000)
+    copy "$into/app.log"
+    mv "$into"/app.log{,.bak}
+done
+expect "the lines of $into" 3000 "$(hub cat "$into/app.log" | wc -l)"
+
+# ---- a log that was missing, empty or only a banner is rotated to a name that no rule knows and no argument matches
+for start in missing empty banner; do
+    begin namesake-$start
+    put app.log 2027-01-01T10:00:00Z
+    renamed
+    case $start in
+    empty) : >"$into/app.log" ;;
+    banner) put app.log banner ;;
+    esac
+    copy "$into"/app.log{,.1}
+    put app.log unseen
+    cp "$into"/app.log{,.prev}
+    : >"$into/app.log"
+    put app.log banner next
+    cp -a hub saved
+    copy "$into"/app.log{,.1}
+    said "app.log.prev' may be a rotation of this log.*missing"
+    rm -r hub
+    mv saved hub
+    copy "$into"/app.log{,.1} --exclude '*.prev'
+    is_quiet
+done
+
+# ---- an archive that the ledger does not have is restored beside its log, with or without its time
+for copier in "cp -p" cp; do
+    begin "restored-${copier// /}"
+    echo 1 | gzip >saved.gz
+    put app.log-20270102 2
+    put app.log 3
+    copy "$into"
+    $copier saved.gz "$into/app.log-20270101.gz"
+    mv "$into"/app.log{,-20270103}
+    put app.log 4
+    copy "$into"
+    said "app.log-20270101.gz' seems older than files that were sent.*repeated"
+    has app.log "2 3 1 4"
+done
+
+# ---- an archive from before the first start is written over by one of the same size
+begin same-size
+echo 1 | gzip >same-size/app.log.1.gz
+put app.log 2
+copy same-size/app.log
+gzip <same-size/app.log >same-size/app.log.1.gz
+: >same-size/app.log
+copy same-size/app.log
+put app.log 3
+gzip <same-size/app.log >same-size/app.log.1.gz
+: >same-size/app.log
+copy same-size/app.log
+is_quiet
+has app.log "2 3"
+
+# ---- a mirror loses the times of its files. That needs no message if the lines have times
+for line in 2027-01-01T10:00:00Z untimed; do
+    begin "mirror-${line:0:4}"
+    put app.log "$line"
+    renamed
+    put app.log next
+    copy "$into"
+    sleep 0.02
+    cp "$into"/app.log.{1,2}
+    rm "$into/app.log.1"
+    renamed
+    copy "$into"
+    if [ $line = untimed ]; then said "app.log.2' begins like a rotation that is gone"; else is_quiet; fi
+    has app.log "$line next"
+done
+
+# ---- a snapshot of one line is mentioned if that has a time
+begin one-line
+put app.log 2027-01-01T10:00:00Z
+cp one-line/app.log{,.old}
+packed
+put app.log next
+copy one-line
+said "may be a snapshot"
+
+# ---- an archive that has lost its time shows no late writer when it expires
+begin timeless
+put app.log 1
+renamed
+put app.log 2
+sleep 0.02
+gzip <timeless/app.log.1 >timeless/app.log.1.gz
+rm timeless/app.log.1
+copy timeless
+rm timeless/app.log.1.gz
+copy timeless
+is_quiet
 
 # ---- a job writes the same lines each day, and each rotation deletes the oldest file
 for way in "create compress" "copytruncate" "copytruncate compress" "create compress delaycompress"; do
@@ -280,7 +380,7 @@ put app.log more
 mv "$into"/app.log{,.2}
 put app.log next
 copy "$into"
-said "app.log.1.gz' has a new time and no new lines"
+said "app.log.1.gz' begins like a rotation that is gone"
 
 # ---- a new time alone sends no archive, neither one that was sent nor one from before the first start
 begin touched

@@ -1,6 +1,9 @@
 test_file_plan = executable('test_file_plan', 'test_file_plan.c', 'file_world.c', dependencies: [tool_dep, cmocka])
 test('tools copy file plan', test_file_plan, suite: 'unit', timeout: 120)
 test('tools copy file plan, long', test_file_plan, args: '1500', suite: ['unit', 'long'], timeout: 600)
+test_file_history = executable('test_file_history', 'test_file_history.c', 'file_world.c', dependencies: [tool_dep, cmocka])
+test('tools copy file history', test_file_history, suite: 'unit', timeout: 120)
+test('tools copy file history, long', test_file_history, args: '20000', suite: ['unit', 'long'], timeout: 600)
 test('tools copy file store', executable('test_file_store', 'test_file_store.c', dependencies: [tool_dep, cmocka]), suite: 'unit')
 test('tools copy files upgrade', python, args: files('files_upgrade.py'), env: tool_environment, depends: walrus_tool,
   suite: 'programs', timeout: 300)
