@@ -24,8 +24,7 @@ bool draft_is_start_of(struct planner *planner, struct draft *draft, const struc
 /* logrotate packs a file again after it has put the first archive aside. The second one has the file's time. */
 static bool may_be_packed_again(const struct spot *archive, const struct spot *backup)
 {
-    return file_name_is_put_aside(path_of(backup)) &&
-           archive->file->status.modified_ns <= backup->file->status.modified_ns;
+    return backup->is_put_aside && archive->file->status.modified_ns <= backup->file->status.modified_ns;
 }
 
 /*
@@ -35,7 +34,7 @@ static bool may_be_packed_again(const struct spot *archive, const struct spot *b
 static bool may_be_packed_as_other_log(const struct planner *planner, const struct spot *deleted,
                                        const struct spot *archive)
 {
-    return has_no_line_yet(planner->drafts[deleted->tie.log].log) && name_is_packed(path_of(archive)) &&
+    return has_no_line_yet(planner->drafts[deleted->tie.log].log) && archive->is_packed &&
            archive->file->status.modified_ns == deleted->file->status.modified_ns;
 }
 
@@ -44,7 +43,7 @@ static bool may_be_original(const struct planner *planner, const struct spot *co
                             const struct spot *original)
 {
     const struct file_status *status = &original->file->status;
-    const bool is_packed = text->is_packed || name_is_packed(path_of(copy));
+    const bool is_packed = text->is_packed || copy->is_packed;
     const bool is_related =
         is_tied(planner, copy, original->owner) ||
         (is_guest(planner, original, original->owner) && is_tied(planner, copy, &planner->drafts[original->tie.log]));
@@ -65,13 +64,12 @@ static bool may_be_original(const struct planner *planner, const struct spot *co
     if (is_deleted(copy) && !is_related)
         return is_bare_archive(original) || may_be_packed_as_other_log(planner, copy, original);
     if (is_deleted(copy))
-        return !is_packed || !name_is_packed(path_of(original)) ||
-               file_names_are_alike(path_of(copy), path_of(original));
-    if (is_related && file_names_are_alike(path_of(copy), path_of(original)) && copy->tie.kin != KIN_LIVE)
+        return !is_packed || !original->is_packed || are_named_alike(copy, original);
+    if (is_related && are_named_alike(copy, original) && copy->tie.kin != KIN_LIVE)
         return !is_deleted(original) || was_before;
-    if (is_related && file_name_is_put_aside(path_of(original)) && copy->tie.kin != KIN_LIVE)
+    if (is_related && original->is_put_aside && copy->tie.kin != KIN_LIVE)
         return may_be_packed_again(copy, original);
-    if (name_is_packed(path_of(original)) || !was_before)
+    if (original->is_packed || !was_before)
         return false;
     /* A follower sees the copy that copytruncate makes under any name. It waits for the truncation, but not for long.
      */
@@ -85,8 +83,8 @@ bool draft_replace_original(struct planner *planner, struct draft *draft, struct
         if (row->file == 0 || row->state > ROW_ROTATED || row->mark.first_sum != text->mark.first_sum)
             continue;
         struct spot *original = spot_of(planner, row);
-        const bool is_made_of = may_be_packed_again(archive, original) || file_name_is_put_aside(path_of(archive)) ||
-                                file_names_are_alike(path_of(archive), path_of(original));
+        const bool is_made_of =
+            may_be_packed_again(archive, original) || archive->is_put_aside || are_named_alike(archive, original);
         if (!is_made_of || original == draft->live || !draft_is_start_of(planner, draft, original, archive))
             continue;
         const struct file_text sent = planner->texts->compare(archive->file, row, true);
@@ -105,19 +103,24 @@ const struct spot *draft_find_original(struct planner *planner, struct draft *dr
                                        const struct spot *copy, const struct file_text *text, unsigned *tries)
 {
     const bool is_own_log = other == draft;
+    const bool may_be_of_any_archive = is_spare(copy) || is_deleted(copy);
 
     for (size_t i = other->plan->row_count; i-- > 0 && (is_own_log || *tries < ORIGINALS_MAX);) {
         const struct ledger_row *row = &other->plan->rows[i];
         const bool begins_alike = row->mark.first_sum == text->mark.first_sum || text->kind == FILE_HAS_NO_LINE ||
                                   (row->mark.first_bytes == 0 && row->size > 0 && is_own_log);
 
-        if (!begins_alike || row->file == 0 || row == other->seeker || row->file == copy->file->number ||
-            !may_be_original(planner, copy, text, spot_of(planner, row)))
+        if (!begins_alike || row->file == 0 || row == other->seeker || row->file == copy->file->number)
+            continue;
+        const struct spot *original = spot_of(planner, row);
+        /* All archives of a log with a banner begin alike, so they are ruled out quickly. */
+        if ((original->is_packed && !may_be_of_any_archive && !are_named_alike(copy, original)) ||
+            !may_be_original(planner, copy, text, original))
             continue;
         *tries += !is_own_log;
         const bool is_at_work = text->is_packed && copy->file->status.size > LARGE_BYTES && is_young(planner, copy);
-        if (is_at_work || draft_is_start_of(planner, draft, copy, spot_of(planner, row)))
-            return spot_of(planner, row);
+        if (is_at_work || draft_is_start_of(planner, draft, copy, original))
+            return original;
     }
     return nullptr;
 }
@@ -130,8 +133,8 @@ static void report_copy(struct planner *planner, const struct spot *copy, const 
                         struct file_text end)
 {
     const bool is_of_live = original->tie.kin == KIN_LIVE;
-    const bool is_its_archive = !is_of_live && file_names_are_alike(path_of(copy), path_of(original)) &&
-                                is_in_directory_of(path_of(copy), path_of(original), false);
+    const bool is_its_archive =
+        !is_of_live && are_named_alike(copy, original) && is_in_directory_of(path_of(copy), path_of(original), false);
     const bool may_be_truncated = is_of_live && is_tied(planner, copy, original->owner) && !is_spare(copy) &&
                                   original->file->status.modified_ns > copy->file->status.changed_ns;
 
@@ -144,7 +147,7 @@ static void report_copy(struct planner *planner, const struct spot *copy, const 
 bool draft_waits_as_copy(struct planner *planner, struct draft *draft, struct spot *spot, struct draft *near,
                          const struct file_text *text)
 {
-    const bool looks_like_copy = text->is_packed || name_is_packed(path_of(spot)) || is_spare(spot);
+    const bool looks_like_copy = text->is_packed || spot->is_packed || is_spare(spot);
     const bool begins_log = draft->plan->row_count == 0;
     const bool is_new_in_follow = begins_log && planner->input->follows && is_young(planner, spot);
     const bool may_be_of_any_log = (begins_log && looks_like_copy) || is_bare_archive(spot) || is_deleted(spot);

@@ -19,6 +19,8 @@ struct spot {
     struct draft *owner; /* the log in which it has a row, or null */
     size_t row;
     struct file_text sample; /* for file_hints.c */
+    uint64_t stem_sum;
+    bool is_packed, is_put_aside; /* by its name */
     bool is_matched;
     bool is_changed;     /* the ledger has a row with its identity, but with another size or time */
     bool has_same_bytes; /* it has a later time than its row but no other text */
@@ -68,6 +70,11 @@ static inline struct spot *spot_of(const struct planner *planner, const struct l
 static inline const char *path_of(const struct spot *spot)
 {
     return spot->file->names->path;
+}
+
+static inline bool are_named_alike(const struct spot *spot, const struct spot *other)
+{
+    return spot->stem_sum == other->stem_sum;
 }
 
 static inline bool is_in_directory_of(const char *path, const char *other, bool may_be_below)
@@ -165,14 +172,14 @@ static inline bool is_spare(const struct spot *spot)
 {
     const char *path = path_of(spot);
 
-    return name_is_temporary(path) || file_name_is_put_aside(path) || is_backup(spot) ||
+    return name_is_temporary(path) || spot->is_put_aside || is_backup(spot) ||
            (spot->tie.kin == KIN_ROTATED && file_name_is_of_processor(path));
 }
 
 /* winston packs app.log to app1.log.gz. So an archive without a rotation's name may be that of any log. */
 static inline bool is_bare_archive(const struct spot *spot)
 {
-    return name_is_packed(path_of(spot)) && !file_name_next_base(path_of(spot), &(size_t){}, (char[PATH_MAX]){});
+    return spot->is_packed && !file_name_next_base(path_of(spot), &(size_t){}, (char[PATH_MAX]){});
 }
 
 static inline void hold(struct draft *draft)

@@ -64,8 +64,8 @@ bool draft_has_expired(const struct planner *planner, const struct draft *draft,
     if (oldest == nullptr || row_of(oldest) < row)
         return false;
     /* Older files are packed first. */
-    const bool was_packed = row_was_packed(row) || name_is_packed(path_of(oldest));
+    const bool was_packed = row_was_packed(row) || oldest->is_packed;
 
-    return (was_packed || !name_is_packed(path_of(heir))) && is_next_in_series(heir, oldest) &&
+    return (was_packed || !heir->is_packed) && is_next_in_series(heir, oldest) &&
            draft_has_recurred(planner, draft, row, heir);
 }

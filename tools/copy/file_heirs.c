@@ -71,7 +71,7 @@ static void follow_row(struct planner *planner, struct draft *draft, struct ledg
         is_edited(planner, draft, row, spot))
         return;
     /* A compressor sets the time back when it has finished. A large one that was left out has no mark. */
-    const bool is_same_archive = name_is_packed(path_of(spot)) && row->is_finished && file->status.born_ns != 0 &&
+    const bool is_same_archive = spot->is_packed && row->is_finished && file->status.born_ns != 0 &&
                                  (file->status.modified_ns < row->modified_ns || row_is_unread(row));
     const bool is_unchanged = file->status.size == row->size && row->uncounted == 0 &&
                               (file->status.modified_ns == row->modified_ns || is_same_archive);
@@ -140,7 +140,7 @@ static bool may_be_new_log(const struct planner *planner, const struct ledger_ro
 {
     const struct file_status *status = &spot->file->status;
 
-    return spot->tie.kin == KIN_LIVE && !name_is_packed(path_of(spot)) && status->modified_ns >= made_ns(status) &&
+    return spot->tie.kin == KIN_LIVE && !spot->is_packed && status->modified_ns >= made_ns(status) &&
            row->mark.offset < FILE_SMALL_BYTES && is_gone(planner, row);
 }
 
@@ -165,7 +165,7 @@ static bool may_inherit(const struct planner *planner, const struct draft *draft
         (is_spare(spot) ? status->changed_ns : made_ns(status)) < row->modified_ns)
         return false;
     /* The next day's file may begin with the banner that was all of an idle one. */
-    const bool may_be_next_day = row->state == ROW_IDLE && (spot->is_matched || !name_is_packed(path_of(spot)));
+    const bool may_be_next_day = row->state == ROW_IDLE && (spot->is_matched || !spot->is_packed);
     return !is_short(row) || (row->mark.offset + row->uncounted > row->mark.start && !may_be_next_day &&
                               (status->born_ns != 0 || !spot->is_matched));
 }
@@ -312,7 +312,7 @@ static enum rank rank_of(const struct draft *draft, const struct spot *spot)
 {
     if (spot == draft->live)
         return RANK_LIVE;
-    if (file_name_is_put_aside(path_of(spot)))
+    if (spot->is_put_aside)
         return RANK_PUT_ASIDE;
     if (name_is_temporary(path_of(spot)))
         return RANK_TEMPORARY;
@@ -331,9 +331,9 @@ static void take_over_from_live(struct planner *planner, struct draft *draft, st
         return;
     struct ledger_row *row = row_of(live);
     const struct ledger_row *before = &draft->log->rows[live->row];
-    const bool is_archive = name_is_packed(path_of(copy)) && is_gone(planner, before);
+    const bool is_archive = copy->is_packed && is_gone(planner, before);
     /* Without a birth time, nothing shows that the live file is older than an archive, so that is no copy of it. */
-    const bool is_sent_anyway = is_archive || (name_is_packed(path_of(copy)) && live->file->status.born_ns == 0);
+    const bool is_sent_anyway = is_archive || (copy->is_packed && live->file->status.born_ns == 0);
 
     if (row->mark.first_bytes == 0 || before->mark.offset >= FILE_SMALL_BYTES || is_old(draft, copy) ||
         live->file->status.modified_ns == before->modified_ns || !(is_archive || is_tied(planner, copy, draft)) ||

@@ -93,7 +93,7 @@ static void hint_at_later_rotation(struct planner *planner, struct draft *draft,
         return;
     /* A writer needs a moment to leave its file, and a compressor to pack it. */
     const bool has_grown = status->id == before->id && status->size > before->size;
-    const bool is_first_archive = name_is_packed(path_of(spot)) && !row_was_packed(before);
+    const bool is_first_archive = spot->is_packed && !row_was_packed(before);
     const bool is_same_rotation =
         (has_grown || is_first_archive) && !file_has_rested(before->modified_ns, status->modified_ns, ROTATION_NS);
     const bool is_explained = is_same_rotation || has_time_before(planner, spot, before->mark.offset);
@@ -138,7 +138,7 @@ static void hint_at_older_files(struct planner *planner, struct draft *draft)
         const struct spot *spot = spot_of(planner, row);
         const bool has_earlier_date = last != nullptr && file_name_has_earlier_date(spot->file, last);
         const bool is_out_of_turn =
-            is_unsent(row) && (row->modified_ns < first_ns || (draft->is_calm && name_is_packed(path_of(spot))));
+            is_unsent(row) && (row->modified_ns < first_ns || (draft->is_calm && spot->is_packed));
 
         if (!row->is_finished && row->mark.first_bytes > 0 && spot != draft->live &&
             (has_earlier_date || is_out_of_turn))
@@ -179,7 +179,7 @@ static bool is_live_replaced(const struct planner *planner, const struct draft *
         const struct ledger_row *row = &draft->plan->rows[i];
 
         if (before->state <= ROW_IDLE && row->file != 0 && is_gone(planner, before) &&
-            !name_is_packed(path_of(spot_of(planner, row))))
+            !spot_of(planner, row)->is_packed)
             return true;
     }
     return false;

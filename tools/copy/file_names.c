@@ -5,6 +5,7 @@
 #include <strings.h>
 #include <sys/param.h>
 
+#include "service/base/crc.h"
 #include "tools/copy/copy_names.h"
 
 #define DIGITS "0123456789"
@@ -72,11 +73,9 @@ static size_t stem_bytes(const char *name)
     return is_stamp(name, name + bytes) ? bytes - strlen(".s") : bytes;
 }
 
-bool file_names_are_alike(const char *path, const char *other)
+uint64_t file_name_stem_sum(const char *path)
 {
-    const size_t bytes = stem_bytes(basename(path));
-
-    return bytes == stem_bytes(basename(other)) && memcmp(basename(path), basename(other), bytes) == 0;
+    return crc64_sum(0, basename(path), stem_bytes(basename(path)));
 }
 
 bool file_name_is_put_aside(const char *path)

@@ -37,8 +37,8 @@ bool file_name_is_put_aside(const char *path);
 /* Whether a processor of svlogd, multilog or s6-log writes to a file of this name, which is then renamed. */
 bool file_name_is_of_processor(const char *path);
 
-/* Whether the base names differ at most by what a compressor or such a processor changes. */
-bool file_names_are_alike(const char *path, const char *other);
+/* A checksum of the base name, without what a compressor or such a processor changes. */
+uint64_t file_name_stem_sum(const char *path);
 
 /* Whether loggers keep an empty file of this name beside their logs. */
 bool file_name_is_lock(const char *path);

@@ -14,7 +14,7 @@ constexpr unsigned RETRIES_MAX = 4;                /* of a listing, so that a lo
 /* A large archive is not read, because that would delay the first start. Its size must then identify its text. */
 static void skip(struct planner *planner, struct draft *draft, struct spot *spot, enum row_state state)
 {
-    const bool is_large_archive = name_is_packed(path_of(spot)) && spot->file->status.size > FILE_SMALL_BYTES;
+    const bool is_large_archive = spot->is_packed && spot->file->status.size > FILE_SMALL_BYTES;
     const struct file_text end = is_large_archive ? (struct file_text){} : planner->texts->end(spot->file);
     struct ledger_row *row = draft_add_row(planner, draft, spot, state, &end.mark);
 
@@ -55,12 +55,12 @@ static void admit(struct planner *planner, struct spot *spot, const struct file_
             return;
         }
     }
-    const bool is_empty = spot->file->status.size == 0 && !name_is_packed(path_of(spot));
+    const bool is_empty = spot->file->status.size == 0 && !spot->is_packed;
     struct file_text text = is_empty ? (struct file_text){} : planner->texts->start(spot->file);
     const bool is_readable = is_answer(draft, &text) && text.kind <= FILE_IS_TEXT;
     /* logrotate's backup cannot wait for a deleted file: if it has more lines, they come before those of later files.
      */
-    if (is_readable && draft->draining_sum == text.mark.first_sum + 1 && !file_name_is_put_aside(path_of(spot))) {
+    if (is_readable && draft->draining_sum == text.mark.first_sum + 1 && !spot->is_put_aside) {
         draft->has_deferred = true;
         return;
     }
@@ -102,7 +102,7 @@ static enum turn turn_of(const struct planner *planner, const struct spot *spot)
     if (is_spare(spot))
         return spot->tie.kin == KIN_DISTANT && (near->live != nullptr || near->log->row_count > 0) ? TURN_MOVED_ASIDE
                                                                                                    : TURN_SPARE;
-    return name_is_packed(path_of(spot)) ? TURN_PACKED : spot->tie.kin == KIN_LIVE ? TURN_LIVE : TURN_ROTATED;
+    return spot->is_packed ? TURN_PACKED : spot->tie.kin == KIN_LIVE ? TURN_LIVE : TURN_ROTATED;
 }
 
 static int compare_serials(const void *a, const void *b)
@@ -132,7 +132,7 @@ static void defer_new_rows(struct planner *planner, struct draft *draft)
 
 static bool is_empty_archive(const struct planner *planner, const struct spot *spot)
 {
-    return name_is_packed(path_of(spot)) && row_of(spot)->mark.first_bytes == 0 &&
+    return spot->is_packed && row_of(spot)->mark.first_bytes == 0 &&
            planner->texts->end(spot->file).mark.first_bytes == 0;
 }
 
@@ -432,8 +432,14 @@ static void make(struct planner *planner, const struct file_ties *ties)
     for (const struct listed_file *file = planner->input->listing->files; file != nullptr; file = file->hh.next) {
         const struct file_ties *own = &ties[file->number - 1];
         struct spot *spot = &planner->spots[file->number - 1];
+        const char *path = file->names->path;
 
-        *spot = (struct spot){file, own->near, .is_matched = own->is_matched};
+        *spot = (struct spot){file,
+                              own->near,
+                              .stem_sum = file_name_stem_sum(path),
+                              .is_packed = name_is_packed(path),
+                              .is_put_aside = file_name_is_put_aside(path),
+                              .is_matched = own->is_matched};
         note_listed(planner, file, own->near);
         note_listed(planner, file, own->apart);
         if (spot->tie.kin != KIN_NONE) {

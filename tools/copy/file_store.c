@@ -296,27 +296,65 @@ static enum walrus_code claim_next_page(struct route *route, struct walrus_error
     return code == WALRUS_OK ? check_place(route, error) : code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code;
 }
 
+/* What the rows say about one page. */
+struct page_use {
+    size_t count;
+    bool has_changed;
+};
+
+/* Puts each row without a page into the first one that has room. `uses` has room for a new page for each row. */
+static void assign_pages(struct file_log *log, struct page_use *uses)
+{
+    struct ledger_row *const end = file_log_rows(log) + log->ledger.row_count;
+    unsigned page = 0;
+
+    for (const struct ledger_row *row = log->ledger.rows; row < end; row++) {
+        if (row->page != 0) {
+            uses[row->page - 1].count++;
+            uses[row->page - 1].has_changed |= row->page_sum != sum_of(row);
+        }
+    }
+    for (struct ledger_row *row = file_log_rows(log); row < end; row++) {
+        if (row->page != 0)
+            continue;
+        while (uses[page].count >= ROWS_PER_PAGE)
+            page++;
+        row->page = page + 1;
+        uses[page] = (struct page_use){uses[page].count + 1, true};
+    }
+}
+
+static bool is_current(const struct file_page *page, struct page_use use)
+{
+    size_t count = 0;
+
+    for (const char *at = page->text; at != nullptr && (at = strchr(at, ',')) != nullptr; at++)
+        count++;
+    return page->text != nullptr && !use.has_changed && use.count == count;
+}
+
 /* A row stays in its page for good, so that no crash can leave it in two or in none. */
 static enum walrus_code write_pages(struct route *route, struct walrus_error *error)
 {
     struct file_log *log = route->file;
     struct ledger_row *rows = file_log_rows(log);
+    struct page_use *uses = calloc(log->pages.count + log->ledger.row_count + 1, sizeof *uses);
     struct walrus_topic_info info;
     struct buffer text = {};
-    size_t unpaged = 0;
+
+    if (uses == nullptr)
+        return service_fail_memory(error, "store the ledger");
     enum walrus_code code = service_topic_info(route->to, &info, error);
-
+    if (code != WALRUS_OK) {
+        free(uses);
+        return code;
+    }
     log->pages.key = log->pages.key != 0 ? log->pages.key : crc64_sum(realtime_ns(), log->path, strlen(log->path)) | 1;
-    log->paged_count = 0;
-    for (size_t page = 0; code == WALRUS_OK && (page < log->pages.count || unpaged < log->ledger.row_count); page++) {
-        size_t count = 0;
-
-        for (size_t i = 0; i < log->ledger.row_count; i++)
-            count += rows[i].page == page + 1;
-        for (; unpaged < log->ledger.row_count && (rows[unpaged].page != 0 || count < ROWS_PER_PAGE); unpaged++) {
-            count += rows[unpaged].page == 0;
-            rows[unpaged].page = rows[unpaged].page != 0 ? rows[unpaged].page : (unsigned)page + 1;
-        }
+    assign_pages(log, uses);
+    log->paged_count = log->ledger.row_count;
+    for (size_t page = 0; code == WALRUS_OK && (page < log->pages.count || uses[page].count > 0); page++) {
+        if (page < log->pages.count && is_current(&log->pages.items[page], uses[page]))
+            continue;
         buffer_clear(&text);
         for (struct ledger_row *row = rows; row < rows + log->ledger.row_count; row++) {
             if (row->page == page + 1) {
@@ -324,11 +362,11 @@ static enum walrus_code write_pages(struct route *route, struct walrus_error *er
                 row->page_sum = sum_of(row);
             }
         }
-        log->paged_count += count;
         if (page < log->pages.count || (code = claim_next_page(route, error)) == WALRUS_OK)
             code = file_pages_write(route->copier, &log->pages, page, &info.settings.attributes, &text, error);
     }
     buffer_free(&text);
+    free(uses);
     return code;
 }
 
