@@ -18,7 +18,7 @@ struct spot {
     struct spot *next;   /* of the files that are tied to the same log */
     struct draft *owner; /* the log in which it has a row, or null */
     size_t row;
-    struct file_text sample; /* for file_hints.c */
+    struct file_text sample; /* for file_repeats.c */
     uint64_t stem_sum;
     bool is_packed, is_put_aside; /* by its name */
     bool is_matched;
@@ -137,6 +137,17 @@ static inline uint64_t made_ns(const struct file_status *status)
 static inline bool is_short(const struct ledger_row *row)
 {
     return row->mark.offset - row->mark.start < FILE_SHORT_BYTES;
+}
+
+static inline bool row_was_live(const struct ledger_row *row)
+{
+    return row->state <= ROW_IDLE && row->gone_s == 0;
+}
+
+/* A place of 0.4.0 has no times to compare with. */
+static inline bool has_own_ledger(const struct draft *draft)
+{
+    return draft->log->standing == LOG_OURS && draft->log->old_shape == 0;
 }
 
 /* False also if the row has lines left, because nothing shows it then. */
@@ -263,8 +274,9 @@ bool draft_has_recurred(const struct planner *planner, const struct draft *draft
 bool draft_has_expired(const struct planner *planner, const struct draft *draft, const struct ledger_row *row,
                        const struct spot *heir);
 
-/* For rule 5. Call it when each file has its row, and before the missing ones are judged. */
-void draft_give_hints(struct planner *planner, struct draft *draft);
+/* For rule 5. Call them when each file has its row, and before the missing ones are judged. */
+void draft_hint_at_losses(struct planner *planner, struct draft *draft);
+void draft_hint_at_repeats(struct planner *planner, struct draft *draft);
 
 /*
  * A log whose live file was missing, empty or only a banner does not show that it was rotated. Its lines may then be in

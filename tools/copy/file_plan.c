@@ -298,7 +298,8 @@ static void judge(struct planner *planner, struct draft *draft)
     const uint64_t now_ns = planner->input->now_ns;
     bool has_file = false;
 
-    draft_give_hints(planner, draft);
+    draft_hint_at_losses(planner, draft);
+    draft_hint_at_repeats(planner, draft);
     for (size_t i = 0; i < plan->row_count; i++) {
         struct ledger_row *row = &plan->rows[i];
 

@@ -229,6 +229,22 @@ for start in missing empty banner; do
     is_quiet
 done
 
+# A backup that is a log of its own is not mentioned at a first start, and neither is a log beside a late rotation.
+begin beside
+put app.log 1
+put app.log.bak other
+copy beside --from-end
+is_quiet
+into=beside-named
+copy beside/app.log
+echo late >beside/app.log.1
+echo error >beside/app.log.err
+copy beside/app.log
+sleep 0.02
+echo error >>beside/app.log.err
+copy beside/app.log
+is_quiet
+
 # ---- an archive that the ledger does not have is restored beside its log, with or without its time
 for copier in "cp -p" cp; do
     begin "restored-${copier// /}"
