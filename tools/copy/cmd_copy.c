@@ -36,16 +36,12 @@ static int find_target(struct copy_command *command)
     side->where.options.create = true;
     if (client_is_url(command->to))
         return CLI_OK;
-    enum walrus_code code = location_find(command->to, found, below, &error);
+    enum walrus_code code = copy_loop_find_target(command, below, &error);
     if (code == WALRUS_OK && below[0] != '\0')
         return cli_error(command->copier.cli, CLI_USAGE, "'%s' is inside a log; write --to %s --into %s", command->to,
                          found->root, below);
-    if (code == WALRUS_OK && (code = location_choose_way(found, &error)) == WALRUS_OK) {
-        side->where.options.data_dir = found->data_dir;
-        side->where.options.instance_key = found->key[0] != '\0' ? found->key : NULL;
-        side->is_served = true;
-    } else if (code == WALRUS_E_NOT_FOUND && error.system_errno == ENOENT) {
-        *found = (struct location){0};
+    side->is_served = code == WALRUS_OK;
+    if (code == WALRUS_E_NOT_FOUND && error.system_errno == ENOENT) {
         code = mistaken_url_check(command->to, side->where.credential != NULL ? SUSPECT_TYPED_CREDENTIAL : SUSPECT_LOG,
                                   &error);
     }

@@ -51,6 +51,38 @@ static bool is_served(const struct side *side)
     return contact_needs_daemon(side->contact);
 }
 
+enum walrus_code copy_loop_find_target(struct copy_command *command, char below[PATH_MAX], struct walrus_error *error)
+{
+    struct location *found = &command->target_location;
+    struct walrus_options *options = &command->sides[TARGET].where.options;
+    enum walrus_code code = location_find(command->to, found, below, error);
+
+    if (code == WALRUS_OK && below[0] == '\0' && (code = location_choose_way(found, error)) == WALRUS_OK) {
+        options->data_dir = found->data_dir;
+        options->instance_key = found->key[0] != '\0' ? found->key : nullptr;
+    } else if (code != WALRUS_OK) {
+        *found = (struct location){};
+    }
+    return code;
+}
+
+/* A directory for which the copy waits may have become a mount point since the start, as at boot. */
+static void find_late_mount(struct copy_command *command, struct side *side)
+{
+    struct walrus_options options;
+    struct walrus_error error;
+
+    if (!contact_is_troubled(side->contact) || side->where.options.data_dir == side->where.location->data_dir ||
+        client_is_url(side->where.options.data_dir))
+        return;
+    if (side == &command->sides[TARGET]) {
+        (void)copy_loop_find_target(command, (char[PATH_MAX]){}, &error);
+    } else if (cli_read_options(command->copier.cli, &options, &error) == WALRUS_OK) {
+        side->where.options.data_dir = options.data_dir;
+        side->where.options.instance_key = options.instance_key;
+    }
+}
+
 /* With --follow, a failure that can pass leaves the log closed, and is no error. */
 static int open_side(struct copy_command *command, struct side *side)
 {
@@ -59,6 +91,8 @@ static int open_side(struct copy_command *command, struct side *side)
 
     if (side == &command->sides[SOURCE] && command->copier.has_files)
         return CLI_OK;
+    if (*side->log == nullptr)
+        find_late_mount(command, side);
     const enum walrus_code code = contact_try(side->contact, &error);
     *side->log = contact_log(side->contact);
     if (code == WALRUS_OK || contact_outlasts(side->contact, &error))

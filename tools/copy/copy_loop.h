@@ -35,6 +35,9 @@ struct copy_command {
 
 enum { SOURCE, TARGET };
 
+/* As location_find() for --to. If that is a mount point, the target is opened through that mount from now on. */
+enum walrus_code copy_loop_find_target(struct copy_command *command, char below[PATH_MAX], struct walrus_error *error);
+
 /* Runs once, or with --follow until a signal, and closes the logs. Sets command->status. */
 void copy_loop_run(struct copy_command *command);
 

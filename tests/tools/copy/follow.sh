@@ -42,6 +42,21 @@ mkdir guarded frozen
 touch guarded/NOT_MOUNTED
 "$WALRUS" -D mnt copy -f early --to guarded 2>guarded.said & copier=$!
 await_disk guarded rm guarded/NOT_MOUNTED
+
+# ---- a log that is mounted later, as the target and as the source
+mkdir later
+"$WALRUSFS" later.data later && "$WALRUS" umount later
+"$WALRUS" -D mnt copy -f early --to later 2>later.said & copier=$!
+await_disk later "$WALRUSFS" later.data later
+"$WALRUS" umount later
+"$WALRUS" -D later copy -f early --to onward 2>onward.said & copier=$!
+eventually grep -q "waiting for the source" onward.said
+"$WALRUSFS" later.data later
+eventually has_early onward
+end "$copier"
+"$WALRUS" umount later
+
+# ---- the target's file system is read-only at first
 if unshare -m true 2>/dev/null; then
     mkfifo thaw
     unshare -m sh -c 'mount -t tmpfs -o ro,mode=755 none frozen; { cat thaw; umount -l frozen; } & exec "$@"' - \
