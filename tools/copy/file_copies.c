@@ -125,9 +125,14 @@ const struct spot *draft_find_original(struct planner *planner, struct draft *dr
     return nullptr;
 }
 
+static bool is_archive_of_deleted(const struct planner *planner, const struct spot *copy, const struct spot *original)
+{
+    return is_deleted(original) && copy->is_packed && is_tied(planner, copy, original->owner);
+}
+
 /*
  * A file that has only a banner, or only lines that a job prints each time, looks like a copy too. So a copy is named,
- * unless it is the archive of the rotation beside it.
+ * unless it is the archive of the rotation beside it, or has more than a banner and lines with times.
  */
 static void report_copy(struct planner *planner, const struct spot *copy, const struct spot *original,
                         struct file_text end)
@@ -135,13 +140,15 @@ static void report_copy(struct planner *planner, const struct spot *copy, const 
     const bool is_of_live = original->tie.kin == KIN_LIVE;
     const bool is_its_archive =
         !is_of_live && are_named_alike(copy, original) && is_in_directory_of(path_of(copy), path_of(original), false);
+    const bool is_timed = is_tied(planner, copy, original->owner) && has_time_before(planner, copy, end.mark.offset);
+    const bool is_short = end.mark.offset < FILE_SHORT_BYTES;
     const bool may_be_truncated = is_of_live && is_tied(planner, copy, original->owner) && !is_spare(copy) &&
-                                  original->file->status.modified_ns > copy->file->status.changed_ns;
+                                  !is_timed && original->file->status.modified_ns > copy->file->status.changed_ns;
 
-    if (end.mark.first_bytes == 0 || is_its_archive)
+    if (end.mark.first_bytes == 0 || is_its_archive || is_archive_of_deleted(planner, copy, original) ||
+        (is_timed && !is_short))
         return;
-    draft_report(planner, original->owner,
-                 may_be_truncated && end.mark.offset < FILE_SHORT_BYTES ? REPORT_SHORT_COPY : REPORT_COPY, copy, end);
+    draft_report(planner, original->owner, may_be_truncated && is_short ? REPORT_SHORT_COPY : REPORT_COPY, copy, end);
 }
 
 bool draft_waits_as_copy(struct planner *planner, struct draft *draft, struct spot *spot, struct draft *near,
@@ -168,6 +175,7 @@ bool draft_waits_as_copy(struct planner *planner, struct draft *draft, struct sp
     }
     if (original == nullptr)
         return false;
+    planner->spots[original->file->number - 1].has_archive |= is_archive_of_deleted(planner, spot, original);
     original->owner->plan->is_unsure |= is_young(planner, spot) && !is_deleted(spot);
     if (is_young(planner, spot) || is_deleted(spot))
         return true;

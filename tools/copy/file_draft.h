@@ -23,6 +23,7 @@ struct spot {
     bool is_packed, is_put_aside; /* by its name */
     bool is_matched;
     bool is_changed;     /* the ledger has a row with its identity, but with another size or time */
+    bool has_archive;    /* it is deleted, and a copy of it has a name of its log */
     bool has_same_bytes; /* it has a later time than its row but no other text */
 };
 
@@ -32,6 +33,7 @@ struct draft {
     struct log_plan *plan;
     struct spot *spots;
     struct spot *live;
+    const struct spot *newest;       /* of the rotations that may take a row, or null */
     const struct ledger_row *seeker; /* the row for which an heir is being tried */
     bool is_calm;                    /* its live file is the one of the last plan, so nothing was rotated since */
     bool is_listed_whole;            /* with the directories below, and with no rotation meanwhile */

@@ -17,7 +17,7 @@ bool draft_has_recurred(const struct planner *planner, const struct draft *draft
         const struct ledger_row *other = &draft->plan->rows[i];
 
         if (other->serial == row->serial || other->file == 0 || other->file == heir->file->number ||
-            other->state > ROW_ROTATED || other->mark.first_sum != row->mark.first_sum)
+            other->state == ROW_COPY || other->mark.first_sum != row->mark.first_sum)
             continue;
         tries++;
         if (planner->texts->compare(spot_of(planner, other)->file, row, false).fit == FILE_FITS)
@@ -26,16 +26,17 @@ bool draft_has_recurred(const struct planner *planner, const struct draft *draft
     return false;
 }
 
-/* The first rotation with lines that has kept its row, or null. */
+/* The first rotation with lines that has kept its identity or its time, or null. */
 static const struct spot *oldest_kept(const struct planner *planner, const struct draft *draft)
 {
     for (size_t i = 0; i < draft->log->row_count; i++) {
+        const struct ledger_row *before = &draft->log->rows[i];
         const struct ledger_row *row = &draft->plan->rows[i];
+        const struct spot *spot = row->file != 0 ? spot_of(planner, row) : nullptr;
 
-        if (row->file != 0 && row->state <= ROW_ROTATED && row->mark.first_bytes > 0 &&
-            row->id == draft->log->rows[i].id && spot_of(planner, row) != draft->live &&
-            !is_deleted(spot_of(planner, row)))
-            return spot_of(planner, row);
+        if (spot != nullptr && spot != draft->live && !is_deleted(spot) && row->state != ROW_COPY &&
+            row->mark.first_bytes > 0 && (row->id == before->id || row->modified_ns == before->modified_ns))
+            return spot;
     }
     return nullptr;
 }
@@ -51,21 +52,44 @@ static bool is_next_in_series(const struct spot *spot, const struct spot *earlie
            (!are_packed || strcmp(path + name_unpacked_bytes(path), other + name_unpacked_bytes(other)) == 0);
 }
 
+/* If the live file was rotated and had the row's text too, the newest rotation is its own or a later one. */
+static bool is_needed_by_live(const struct draft *draft, const struct ledger_row *row, const struct spot *heir)
+{
+    for (size_t i = 0; i < draft->log->row_count && heir == draft->newest; i++) {
+        const struct ledger_row *live = &draft->plan->rows[i];
+
+        if (row_was_live(live) && live->serial != 0 && live->file == 0 && live->mark.offset == row->mark.offset &&
+            live->mark.tail_sum == row->mark.tail_sum && heir->file->status.modified_ns >= live->modified_ns)
+            return true;
+    }
+    return false;
+}
+
+/* An archive gets no late lines. So one whose compressor has kept a later time is made of another file. */
+static bool is_later_archive(const struct ledger_row *row, const struct spot *heir)
+{
+    const struct file_status *status = &heir->file->status;
+
+    return row_was_packed(row) && heir->is_packed && status->modified_ns < status->born_ns;
+}
+
 bool draft_has_expired(const struct planner *planner, const struct draft *draft, const struct ledger_row *row,
                        const struct spot *heir)
 {
     /* mv, gzip and logrotate keep the time of the last line. A place of 0.4.0 has no times. */
     if (row->state <= ROW_IDLE || draft->log->old_shape != 0 || heir->file->status.modified_ns <= row->modified_ns)
         return false;
-    /* A follower would have forgotten the row by now. */
-    if (row->gone_s != 0 && planner->input->now_ns / FILE_SECOND_NS > row->gone_s + GONE_S)
-        return !has_time_before(planner, heir, row->mark.offset);
+    const bool is_timed = has_time_before(planner, heir, row->mark.offset);
+    /* A follower would have forgotten such a row by now. */
+    const bool is_stale = row->gone_s != 0 && planner->input->now_ns / FILE_SECOND_NS > row->gone_s + GONE_S;
+    if (is_stale || heir == draft->live || is_needed_by_live(draft, row, heir))
+        return !is_timed;
     const struct spot *oldest = oldest_kept(planner, draft);
-    if (oldest == nullptr || row_of(oldest) < row)
+    if (oldest != nullptr && (row_of(oldest) < row || !is_next_in_series(heir, oldest)))
         return false;
+    if (!is_timed && is_later_archive(row, heir))
+        return true;
     /* Older files are packed first. */
-    const bool was_packed = row_was_packed(row) || oldest->is_packed;
-
-    return (was_packed || !heir->is_packed) && is_next_in_series(heir, oldest) &&
+    return oldest != nullptr && (row_was_packed(row) || oldest->is_packed || !heir->is_packed) &&
            draft_has_recurred(planner, draft, row, heir);
 }

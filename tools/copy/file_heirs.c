@@ -219,7 +219,8 @@ static bool inherit(struct planner *planner, struct draft *draft, struct ledger_
     if (draft_has_expired(planner, draft, row, spot))
         return false;
     /* A banner also fits the archive that is being made of another file. */
-    if (wanted == FILE_IS_SHORT || (row->mark.offset < FILE_SMALL_BYTES && row->state != ROW_COPY)) {
+    const bool has_kept_time = row->state == ROW_ROTATED && spot->file->status.modified_ns == row->modified_ns;
+    if (wanted == FILE_IS_SHORT || (row->mark.offset < FILE_SMALL_BYTES && row->state != ROW_COPY && !has_kept_time)) {
         const struct file_text start = planner->texts->start(spot->file);
 
         draft->seeker = row;
@@ -349,11 +350,15 @@ static void take_over_from_live(struct planner *planner, struct draft *draft, st
         *row = now;
 }
 
-/* The longest row chooses first, because a file that fits it may fit a shorter one too. Each takes the oldest file. */
+/*
+ * A rotation that has kept a row's time is its heir. Then the longest row chooses first, because a file that fits it
+ * may fit a shorter one too. Each takes the oldest file.
+ */
 void draft_find_heirs(struct planner *planner, struct draft *draft)
 {
     struct log_plan *plan = draft->plan;
     size_t count = 0;
+    size_t rotated_count = 0;
     size_t seeker_count = 0;
 
     for (enum rank rank = 0; rank < RANK_COUNT; rank++) {
@@ -361,8 +366,11 @@ void draft_find_heirs(struct planner *planner, struct draft *draft)
             if (is_free(spot) && rank_of(draft, spot) == rank)
                 planner->sorted[count++] = spot->file;
         }
-        if (rank == RANK_ROTATED)
+        if (rank == RANK_ROTATED && count > 0) {
             (void)file_names_order(planner->sorted, count, nullptr, 0);
+            rotated_count = count;
+            draft->newest = &planner->spots[planner->sorted[count - 1]->number - 1];
+        }
     }
     struct ledger_row **seekers = count > 0 ? calloc(plan->row_count + 1, sizeof *seekers) : nullptr;
     planner->has_failed |= count > 0 && seekers == nullptr;
@@ -372,6 +380,12 @@ void draft_find_heirs(struct planner *planner, struct draft *draft)
     }
     if (seeker_count > 1)
         qsort(seekers, seeker_count, sizeof *seekers, compare_lengths);
+    for (size_t i = 0; i < seeker_count; i++) {
+        for (size_t k = 0; k < rotated_count && seeks_heir(planner, seekers[i]); k++) {
+            if (planner->sorted[k]->status.modified_ns == seekers[i]->modified_ns && seekers[i]->state != ROW_COPY)
+                (void)inherit(planner, draft, seekers[i], &planner->spots[planner->sorted[k]->number - 1], FILE_FITS);
+        }
+    }
     for (enum file_fit wanted = FILE_FITS; wanted >= FILE_IS_SHORT; wanted--) {
         for (size_t i = 0; i < seeker_count; i++) {
             for (size_t k = 0; k < count && seeks_heir(planner, seekers[i]); k++)

@@ -128,6 +128,7 @@ struct listed_file {
     struct file_status status;
     size_t number;              /* from 1 */
     struct listed_name *names;  /* at least one. A former one is last, and the only one of a file that is only open */
+    struct file_mark sent;      /* of a deleted file that a row has sent: its end then, or zeros */
     struct file_mark first_end; /* with --from-end: where its lines ended at the start, or zeros */
 };
 

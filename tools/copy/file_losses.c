@@ -71,6 +71,28 @@ static void hint_at_expiry(struct planner *planner, struct draft *draft)
         draft_report(planner, draft, REPORT_OLDEST_ROTATION, heir, (struct file_text){});
 }
 
+/* The row of the live file, or else of the last rotation. Null if there is none. */
+static const struct ledger_row *find_last_row(const struct ledger_log *log)
+{
+    const struct ledger_row *last = nullptr;
+
+    for (const struct ledger_row *row = log->rows; row < log->rows + log->row_count; row++) {
+        if (row_was_live(row) || (row->state <= ROW_ROTATED && (last == nullptr || !row_was_live(last))))
+            last = row;
+    }
+    return last;
+}
+
+/* Whether the live file has got another name. A log that is rotated in that way has no file that is written over. */
+static bool was_renamed(const struct planner *planner, const struct draft *draft)
+{
+    const struct ledger_row *before = find_last_row(draft->log);
+    const struct ledger_row *row = before != nullptr ? &draft->plan->rows[before - draft->log->rows] : nullptr;
+
+    return row != nullptr && row_was_live(before) && row->file != 0 && row->id == before->id &&
+           spot_of(planner, row) != draft->live;
+}
+
 /*
  * A rotation's row has gone on in a file with a later time. That may be a later rotation with the same first lines,
  * which has taken the place of an expired one.
@@ -83,8 +105,10 @@ static void hint_at_later_rotation(struct planner *planner, struct draft *draft,
     if (row_was_live(before) || (before->mark.first_bytes == 0 && !row_is_unread(before)) ||
         status->modified_ns <= before->modified_ns || (before->gone_s == 0 && draft->is_calm))
         return;
-    /* A writer needs a moment to leave its file, and a compressor to pack it. */
     const bool has_grown = status->id == before->id && status->size > before->size;
+    if (has_grown && was_renamed(planner, draft))
+        return;
+    /* A writer needs a moment to leave its file, and a compressor to pack it. */
     const bool is_first_archive = spot->is_packed && !row_was_packed(before);
     const bool is_same_rotation =
         (has_grown || is_first_archive) && !file_has_rested(before->modified_ns, status->modified_ns, ROTATION_NS);
@@ -119,18 +143,6 @@ static bool may_be_passed_over(const struct spot *spot)
            spot->file->status.modified_ns != spot->owner->log->rows[spot->row].modified_ns;
 }
 
-/* The row of the live file, or else of the last rotation. Null if there is none. */
-static const struct ledger_row *find_last_row(const struct ledger_log *log)
-{
-    const struct ledger_row *last = nullptr;
-
-    for (const struct ledger_row *row = log->rows; row < log->rows + log->row_count; row++) {
-        if (row_was_live(row) || (row->state <= ROW_ROTATED && (last == nullptr || !row_was_live(last))))
-            last = row;
-    }
-    return last;
-}
-
 void draft_hint_at_namesake(struct planner *planner, struct draft *draft, const struct spot *spot)
 {
     const struct ledger_log *log = draft->log;
@@ -139,7 +151,11 @@ void draft_hint_at_namesake(struct planner *planner, struct draft *draft, const 
 
     if (before == nullptr || spot->file->status.modified_ns < before->modified_ns)
         return;
-    const bool goes_on = live != nullptr && draft->plan->rows[before - log->rows].file == live->file->number;
+    const size_t file = draft->plan->rows[before - log->rows].file;
+    const bool goes_on = live != nullptr && file == live->file->number;
+    /* The rotation has been found. A backup may still have later lines than the copy that has taken the row. */
+    if (row_was_live(before) && file != 0 && !goes_on && !is_backup(spot))
+        return;
     if (goes_on &&
         (live->file->status.modified_ns == before->modified_ns || has_time_before(planner, live, before->mark.offset)))
         return;

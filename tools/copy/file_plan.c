@@ -23,6 +23,16 @@ static void skip(struct planner *planner, struct draft *draft, struct spot *spot
         row->is_finished = true;
 }
 
+/* The row of a deleted file has gone on in its archive. What a late writer adds needs a row of its own. */
+static void admit_late_lines(struct planner *planner, struct draft *draft, struct spot *spot)
+{
+    const struct ledger_row sent = {.mark = spot->file->sent};
+
+    if (spot->file->status.size > sent.mark.offset && draft->log->standing == LOG_OURS &&
+        planner->texts->compare(spot->file, &sent, false).fit == FILE_FITS)
+        (void)draft_add_row(planner, draft, spot, ROW_ROTATED, &sent.mark);
+}
+
 static void admit(struct planner *planner, struct spot *spot, const struct file_ties *ties)
 {
     struct draft *near = &planner->drafts[ties->near.log];
@@ -37,6 +47,10 @@ static void admit(struct planner *planner, struct spot *spot, const struct file_
     const struct file_tie tie = is_apart ? ties->apart : ties->near;
     struct draft *draft = tie.kin != KIN_NONE ? &planner->drafts[tie.log] : nullptr;
 
+    if (is_deleted(spot) && spot->file->sent.first_bytes > 0) {
+        admit_late_lines(planner, near, spot);
+        return;
+    }
     /* A log that was truncated and has the same lines again only seems calm, so its copy is named there too. */
     if (draft == nullptr && !is_scratch) {
         const struct file_text text = planner->texts->start(spot->file);
@@ -136,36 +150,49 @@ static bool is_empty_archive(const struct planner *planner, const struct spot *s
            planner->texts->end(spot->file).mark.first_bytes == 0;
 }
 
+static bool needs_no_sending(const struct planner *planner, const struct ledger_row *row)
+{
+    return (row->is_finished && row->size > 0) || is_empty_archive(planner, spot_of(planner, row));
+}
+
+/* Gives serials to the new rotations that are to be sent, or to the others. False if their order is unknown. */
+static bool order_rotations(struct planner *planner, struct draft *draft, bool are_sent)
+{
+    const struct listed_file *known = nullptr;
+    size_t count = 0;
+
+    for (const struct ledger_row *row = draft->plan->rows; row < draft->plan->rows + draft->plan->row_count; row++) {
+        const struct spot *spot = row->file != 0 ? spot_of(planner, row) : nullptr;
+
+        if (spot == nullptr || spot->tie.kin == KIN_LIVE || name_is_temporary(path_of(spot)))
+            continue;
+        if (is_new(row) && needs_no_sending(planner, row) != are_sent)
+            planner->sorted[count++] = spot->file;
+        else if (row < draft->plan->rows + draft->log->row_count && row->state != ROW_COPY)
+            known = spot->file;
+    }
+    const bool is_ordered =
+        file_names_order(planner->sorted, count, known, draft->live != nullptr ? draft->live->file->status.born_ns : 0);
+    for (size_t i = 0; i < count; i++)
+        row_of(&planner->spots[planner->sorted[i]->number - 1])->serial = ++draft->serial;
+    return is_ordered;
+}
+
 /* Gives the new rows their serials: the rotated files first, then renamecopy's NAME.tmp, and the live file last. */
 static void order_rows(struct planner *planner, struct draft *draft)
 {
     struct ledger_row *const rows = draft->plan->rows;
-    const struct listed_file *known = nullptr;
-    size_t count = 0;
 
     if (draft->has_deferred)
         defer_new_rows(planner, draft);
-    for (size_t i = 0; i < draft->plan->row_count; i++) {
-        const struct spot *spot = rows[i].file != 0 ? spot_of(planner, &rows[i]) : nullptr;
-
+    for (size_t i = 0; i < draft->plan->row_count; i++)
         draft->needs_whole_listing |= is_new(&rows[i]);
-        if (spot == nullptr || spot->tie.kin == KIN_LIVE || name_is_temporary(path_of(spot)))
-            continue;
-        if (!is_new(&rows[i]))
-            known = rows[i].state != ROW_COPY ? spot->file : known;
-        else if ((rows[i].is_finished && rows[i].size > 0) || is_empty_archive(planner, spot))
-            rows[i].serial = ++draft->serial;
-        else
-            planner->sorted[count++] = spot->file;
-    }
-    if (!file_names_order(planner->sorted, count, known,
-                          draft->live != nullptr ? draft->live->file->status.born_ns : 0)) {
+    (void)order_rotations(planner, draft, false);
+    if (!order_rotations(planner, draft, true)) {
         draft->plan->is_held = true;
         draft_report(planner, draft, REPORT_UNORDERED, &planner->spots[planner->sorted[0]->number - 1],
                      (struct file_text){});
     }
-    for (size_t i = 0; i < count; i++)
-        row_of(&planner->spots[planner->sorted[i]->number - 1])->serial = ++draft->serial;
     for (size_t i = 0; i < 2 * draft->plan->row_count; i++) {
         struct ledger_row *row = &rows[i % draft->plan->row_count];
 
@@ -283,7 +310,7 @@ static void judge_present(struct planner *planner, struct draft *draft, struct l
     draft->needs_whole_listing |= was_live;
     if (was_live && !is_deleted(spot) && !is_related)
         suspect_strangers(planner, draft, spot, MIN(since_ns, status->changed_ns));
-    if (!was_live || !is_deleted(spot) || live == nullptr || row->mark.first_bytes == 0)
+    if (!was_live || !is_deleted(spot) || live == nullptr || row->mark.first_bytes == 0 || spot->has_archive)
         return;
     /* An editor renames its new file over the old one. */
     if (live->file->status.modified_ns <= status->changed_ns && live->file->status.size > 0)

@@ -6,7 +6,7 @@ constexpr size_t NEIGHBOURS = 3;      /* with the same first line, that are comp
 
 static bool is_unsent(const struct ledger_row *row)
 {
-    return row->serial == 0 && !row->is_finished;
+    return row->serial == 0 && !row->is_finished && row->mark.offset == row->mark.start;
 }
 
 /* An editor can rename the log to a backup, and write it anew. Others rotate to NAME.bak. */
@@ -103,15 +103,21 @@ static int compare_files(const void *a, const void *b, void *planner)
     return (left->modified_ns > right->modified_ns) - (left->modified_ns < right->modified_ns);
 }
 
-/* Whether two files that were sent had this one's text too. Equal files then need no mention each day. */
-static bool is_usual_text(const struct planner *planner, const struct ledger_log *log, const struct spot *spot)
+/* Whether two files that were sent close together had the same text. Equal files then need no mention each day. */
+static bool repeats_itself(const struct ledger_log *log)
 {
-    const struct file_mark end = planner->texts->end(spot->file).mark;
-    unsigned count = 0;
+    for (size_t i = 0; i < log->row_count; i++) {
+        const struct ledger_row *row = &log->rows[i];
 
-    for (const struct ledger_row *row = log->rows; row < log->rows + log->row_count; row++)
-        count += row->state == ROW_ROTATED && row->mark.offset == end.offset && row->mark.tail_sum == end.tail_sum;
-    return count > 1 && !has_time_before(planner, spot, end.offset);
+        for (size_t k = i + 1; k < log->row_count && k <= i + NEIGHBOURS; k++) {
+            const struct ledger_row *other = &log->rows[k];
+
+            if (row->state == ROW_ROTATED && other->state == ROW_ROTATED && row->mark.offset > row->mark.start &&
+                row->mark.offset == other->mark.offset && row->mark.tail_sum == other->mark.tail_sum)
+                return true;
+        }
+    }
+    return false;
 }
 
 /* The rest of the live file, and the late lines of a rotation, are in no snapshot that is sent with them. */
@@ -129,7 +135,8 @@ static void hint_at_snapshot(struct planner *planner, struct draft *draft, struc
 
     if (row->mark.first_sum == other->mark.first_sum && copy != draft->live &&
         (may_repeat_lines(draft, copy) || may_repeat_lines(draft, original)) &&
-        may_be_snapshot(planner, draft, copy, original) && !is_usual_text(planner, draft->log, copy))
+        may_be_snapshot(planner, draft, copy, original) &&
+        (has_time_before(planner, copy, UINT64_MAX) || !repeats_itself(draft->log)))
         draft_report(planner, draft, REPORT_SNAPSHOT, copy, (struct file_text){});
 }
 
@@ -143,6 +150,7 @@ static void hint_at_snapshots(struct planner *planner, struct draft *draft)
 
     for (const struct ledger_row *row = draft->plan->rows; row < draft->plan->rows + draft->plan->row_count; row++) {
         if (row->file != 0 && row->state <= ROW_ROTATED && row->mark.first_bytes > 0 &&
+            spot_of(planner, row)->file->sent.first_bytes == 0 &&
             (takes_live || spot_of(planner, row) != draft->live ||
              has_time_before(planner, draft->live, row->mark.start + 1))) {
             files[count++] = spot_of(planner, row)->file;

@@ -370,6 +370,12 @@ static void take_rows(struct file_source *source, struct file_log *log, struct l
             (void)snprintf(log->directory, sizeof log->directory, "%.*s", (int)directory_bytes, name->path);
         log->route->is_due = log->route->is_due || row_has_work(row, &file->source.listed);
     }
+    for (const struct ledger_row *row = ledger->rows; row < ledger->rows + ledger->row_count; row++) {
+        struct listed_file *file = file_listing_find(&source->lister.listing, row->id);
+
+        if (file != nullptr && file->names->is_former && row->state <= ROW_ROTATED)
+            file->sent = row_has_work(row, file) ? (struct file_mark){} : row->mark;
+    }
     free(file_log_rows(log));
     ledger->rows = plan->rows;
     ledger->row_count = plan->row_count;
@@ -381,7 +387,7 @@ static void take_rows(struct file_source *source, struct file_log *log, struct l
     log->was_planned = true;
 }
 
-/* A deleted file stays open until it is sent and has rested, or while its log is held. */
+/* A deleted file stays open until it is sent and has rested, also if its row has gone on, or while its log is held. */
 static void hold_files(struct file_source *source, bool has_held_log)
 {
     for (struct listed_file *file = source->lister.listing.files; file != nullptr; file = file->hh.next)
@@ -403,7 +409,10 @@ static void hold_files(struct file_source *source, bool has_held_log)
     }
     for (struct listed_file *file = source->lister.listing.files; file != nullptr && !has_held_log;
          file = file->hh.next) {
-        if (file->names->is_former && ((struct found_file *)file)->route == nullptr)
+        const bool may_grow =
+            file->sent.first_bytes > 0 && !file_has_rested(file->status.changed_ns, realtime_ns(), LINGER_NS);
+
+        if (file->names->is_former && ((struct found_file *)file)->route == nullptr && !may_grow)
             file_lister_release(&source->lister, (struct found_file *)file);
     }
 }

@@ -291,9 +291,35 @@ for line in 2027-01-01T10:00:00Z untimed; do
     has app.log "$line next"
 done
 
+# ---- logrotate's `copy` needs none either, and neither does another log with the same lines
+begin copied
+seq -f '2027-01-01T10:00:00Z %g' 100 >copied/app.log
+cp copied/app.log{,.err}
+copy copied/app.log
+cp copied/app.log{,.1}
+put app.log 2027-01-01T11:00:00Z
+copy copied/app.log
+is_quiet
+put app.log.err 2027-01-01T11:00:00Z
+mv copied/app.log{,.2}
+put app.log next
+copy copied/app.log
+is_quiet
+
+# ---- a rotation with only a banner is packed while the next one has the same
+begin headers
+for day in 1 2 3; do
+    put app.log banner
+    copy headers
+    is_quiet
+    mv headers/app.log{,-2027010$day}
+    [ $day = 1 ] || gzip headers/app.log-2027010$((day - 1))
+done
+
 # ---- a snapshot of one line is mentioned if that has a time
 begin one-line
 put app.log 2027-01-01T10:00:00Z
+sleep 0.02
 cp one-line/app.log{,.old}
 packed
 put app.log next
@@ -327,6 +353,22 @@ for way in "create compress" "copytruncate" "copytruncate compress" "create comp
     done
     expect "the lines of $into" 12 "$(hub cat "$into/app.log" | wc -l)"
 done
+# The oldest ones are from before the first start, or only one is kept.
+for case in "3 1 create compress" "3 2 create compress delaycompress" "3 1 copytruncate" "1 1 create compress"; do
+    read -r kept rotations way <<<"$case"
+    begin "inherited-${case// /-}"
+    printf '%s\n' "$PWD/$into/app.log {" "rotate $kept" "${way// /$'\n'}" "}" >rules
+    for day in 1 2 3 4 5 6 7 8 9; do
+        put app.log ok
+        # A truncated log with the same bytes is reported, so the run comes when it is empty.
+        [ "$way" = copytruncate ] || [ $day -le 3 ] || [ $((day % rotations)) != 0 ] || copy "$into/app.log"
+        logrotate -f -s state rules
+        [ "$way" != copytruncate ] || [ $day -lt 3 ] || copy "$into/app.log"
+    done
+    copy "$into/app.log"
+    has app.log "ok ok ok ok ok ok"
+done
+
 # No other file shows that the lines repeat, so the new archive is taken for a copy of the old one.
 begin expiring-alone
 : >"$into/app.log"
@@ -339,7 +381,7 @@ for day in 1 2; do
 done
 said "app.log.1.gz' begins like a rotation that is gone"
 
-# So is that of a weekly job, however long it is.
+# A compressor that keeps the times shows that the archive is a new one.
 begin weekly
 put app.log $(seq 1000)
 for _ in 1 2; do
@@ -350,7 +392,48 @@ for _ in 1 2; do
     put app.log $(seq 1000)
     rm weekly/app.log.1.gz
 done
-said "app.log.1.gz' begins like a rotation that is gone"
+is_quiet
+expect "the lines of $into" 2000 "$(hub cat "$into/app.log" | wc -l)"
+
+# ---- a rotation with only a long banner expires, and the new live file has that banner
+begin long-banner
+for _ in 1 2 3; do
+    put app.log $(seq 1000)
+    copy "$into"
+    renamed
+done
+expect "the lines of $into" 3000 "$(hub cat "$into/app.log" | wc -l)"
+
+# ---- one with a banner expires, and a snapshot of an earlier day has that banner too
+begin stale
+put app.log banner 1
+cp -p stale/app.log{,.old}
+copy stale
+mv stale/app.log{,-20270101}
+put app.log banner
+copy stale
+mv stale/app.log{,-20270102}
+copy stale
+rm stale/app.log-20270102
+copy stale
+has app.log "banner 1 banner"
+
+# ---- the archive of an empty day does not make the numbers look like a ring
+begin gap
+: >gap/app.log.1
+put app.log 1
+copy gap
+for line in 2 3 4; do
+    for number in 3 2 1; do
+        [ ! -e gap/app.log.$number.gz ] || mv gap/app.log.{$number,$((number + 1))}.gz
+    done
+    sleep 0.02
+    gzip <gap/app.log.1 >gap/app.log.2.gz
+    renamed
+    put app.log $line
+done
+copy gap
+has app.log "1 2 3 4"
 
 # ---- the oldest archive is packed anew or restored with a later time, which does not make it a new rotation
 repacked() { zcat "$1" | zstd -q >"${1%.gz}.zst"; rm "$1"; }

@@ -560,6 +560,29 @@ for line in 3 4; do
 done
 expect "the lines of aside.log" "1 2 3 4" "$(cat view/late/aside.log* | xargs)"
 
+# ---- a writer stays in a file that is packed and deleted, before and after the follower has found the archive
+for when in before after; do
+    put $when.log $when
+    eventually grep -qs $when view/late/$when.log
+    exec 3>>late/$when.log
+    freeze $copier
+    mv late/$when.log{,.1}
+    gzip late/$when.log.1
+    : >late/$when.log
+    [ $when = after ] || echo 2 >&3
+    kill -CONT $copier
+    # The copy of another log shows that a plan has been made since.
+    sleep 1.2
+    put clock.txt $when
+    eventually grep -qs $when view/late/clock.txt
+    [ $when = before ] || echo 2 >&3
+    exec 3>&-
+    put $when.log 3
+    eventually grep -qs 3 view/late/$when.log
+    has $when.log "$when 2 3"
+    expect "what the copy said of $when.log" "" "$(grep "$when.log" said)"
+done
+
 # ---- a follower notices an edit too when the file has doubled
 seq 20000 >late/big.log
 eventually grep -qsx 20000 view/late/big.log

@@ -3,9 +3,9 @@
  *
  * Each episode combines a kind of text with a way to rotate, as scripts do it, and with what an operator does by hand.
  * Runs come only between whole rotations, and no file is destroyed before a run has seen it. Each run must send exactly
- * the new lines, or say something. Only a copy by hand, or an earlier error, may lead to a repeat that is not
- * mentioned. Lines that differ, in files whose names the rules know, must always be right, and with times they get no
- * message.
+ * the new lines, or say something. Only a copy by hand, or an earlier error, may lead to a repeat or another order that
+ * is not mentioned. Lines that differ, in files whose names the rules know, must always be right, and with times they
+ * get no message.
  *
  * An argument gives the number of episodes. For a single one, each step is printed.
  */
@@ -272,7 +272,7 @@ static void check(size_t bytes, bool is_in_order)
         history.text <= NUMBERED && history.banner_lines == 0 && history.chore == NO_CHORE && history.naming != AS_BAK;
 
     trace("  sent %zu bytes for %zu\n", bytes, wanted);
-    if (!is_right && (is_plain || !(history.is_reported || (may_repeat && bytes > wanted))))
+    if (!is_right && (is_plain || !(history.is_reported || (may_repeat && bytes >= wanted))))
         fail_msg("seed %ju: on day %u, a run has sent %zu bytes for %zu, or in another order", (uintmax_t)world.seed,
                  history.day, bytes, wanted);
     if (is_plain && history.text == TIMED && history.is_reported)
