@@ -369,6 +369,20 @@ for case in "3 1 create compress" "3 2 create compress delaycompress" "3 1 copyt
     has app.log "ok ok ok ok ok ok"
 done
 
+# The one archive has lost its time, but the live file's lines must have gone somewhere.
+begin needed
+for _ in 1 2 3; do
+    put app.log ok
+    copy needed
+    gzip <needed/app.log >new.gz
+    rm needed/app.log
+    mv new.gz needed/app.log.1.gz
+    : >needed/app.log
+    copy needed
+    is_quiet
+done
+has app.log "ok ok ok"
+
 # No other file shows that the lines repeat, so the new archive is taken for a copy of the old one.
 begin expiring-alone
 : >"$into/app.log"

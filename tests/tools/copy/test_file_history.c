@@ -377,9 +377,29 @@ static void each_run_is_right_or_says_something([[maybe_unused]] void **state)
         run_episode(seed);
 }
 
+static void a_row_that_is_long_gone_takes_no_equal_rotation([[maybe_unused]] void **state)
+{
+    world_begin(first_seed, hear);
+    buffer_free(&history.unsent);
+    history = (struct history){.text = EQUAL, .lines_at_once = 1, .truncates = true, .kept = 1};
+    world.matches_all = true;
+    copier_name_log(LOG);
+    for (unsigned week = 0; week < 2; week++) {
+        write_lines();
+        rotate();
+        run();
+        remove_file(history.rotations[0]);
+        history.rotations[0] = nullptr;
+        run();
+        world.now_ns += 7 * FILE_DAY_NS;
+    }
+    assert_false(history.was_wrong);
+}
+
 int main(int argc, char **argv)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(each_run_is_right_or_says_something)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(each_run_is_right_or_says_something),
+                                       cmocka_unit_test(a_row_that_is_long_gone_takes_no_equal_rotation)};
 
     episodes = argc > 1 ? strtoull(argv[1], nullptr, 10) : episodes;
     first_seed = test_seed();

@@ -117,10 +117,27 @@ static void new_lines_are_noticed([[maybe_unused]] void **state)
     read_around(send_line);
 }
 
+/* A page is written only if it differs, which it also does if it has just lost a row. */
+static void pages_follow_their_rows([[maybe_unused]] void **state)
+{
+    struct ledger_row *rows = file_log_rows(writer->file);
+
+    memmove(rows, rows + 1, --writer->file->ledger.row_count * sizeof *rows);
+    rows[ROWS / 2].size = 1;
+    store_place();
+    service_topic_close(reader->to);
+    reader->to = nullptr;
+    OK(copy_target_open(reader, false, &error));
+    assert_int_equal(reader->file->ledger.row_count, ROWS - 1);
+    for (size_t i = 0; i < ROWS - 1; i++)
+        assert_true(file_store_is_same(&reader->file->ledger.rows[i], &rows[i]));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test_setup_teardown(a_new_place_is_noticed, set_up, tear_down),
-                                       cmocka_unit_test_setup_teardown(new_lines_are_noticed, set_up, tear_down)};
+                                       cmocka_unit_test_setup_teardown(new_lines_are_noticed, set_up, tear_down),
+                                       cmocka_unit_test_setup_teardown(pages_follow_their_rows, set_up, tear_down)};
 
     return cmocka_run_group_tests(tests, nullptr, nullptr);
 }
