@@ -76,24 +76,27 @@ static bool may_be_original(const struct planner *planner, const struct spot *co
     return is_packed || (is_in_use && (copy->tie.kin == KIN_LIVE ? !is_related : is_related));
 }
 
-bool draft_replace_original(struct planner *planner, struct draft *draft, struct spot *archive,
+bool draft_replace_original(struct planner *planner, struct draft *draft, struct spot *longer,
                             const struct file_text *text)
 {
     for (struct ledger_row *row = draft->plan->rows; row < draft->plan->rows + draft->plan->row_count; row++) {
         if (row->file == 0 || row->state > ROW_ROTATED || row->mark.first_sum != text->mark.first_sum)
             continue;
-        struct spot *original = spot_of(planner, row);
+        struct spot *shorter = spot_of(planner, row);
+        const uint64_t born_ns = longer->file->status.born_ns;
         const bool is_made_of =
-            may_be_packed_again(archive, original) || archive->is_put_aside || are_named_alike(archive, original);
-        if (!is_made_of || original == draft->live || !draft_is_start_of(planner, draft, original, archive))
+            is_deleted(longer)
+                ? shorter->is_packed && born_ns != 0 && born_ns <= shorter->file->status.modified_ns
+                : may_be_packed_again(longer, shorter) || longer->is_put_aside || are_named_alike(longer, shorter);
+        if (!is_made_of || shorter == draft->live || !draft_is_start_of(planner, draft, shorter, longer))
             continue;
-        const struct file_text sent = planner->texts->compare(archive->file, row, true);
-        const struct file_text end = planner->texts->end(original->file);
+        const struct file_text sent = planner->texts->compare(longer->file, row, true);
+        const struct file_text end = planner->texts->end(shorter->file);
         if (!is_answer(draft, &sent) || sent.fit != FILE_FITS)
             continue;
-        draft_claim(draft, row, archive);
-        draft_stamp(row, archive, &sent.mark);
-        (void)draft_add_row(planner, draft, original, ROW_COPY, &end.mark);
+        draft_claim(draft, row, longer);
+        draft_stamp(row, longer, &sent.mark);
+        (void)draft_add_row(planner, draft, shorter, ROW_COPY, &end.mark);
         return true;
     }
     return false;

@@ -250,10 +250,11 @@ const struct spot *draft_find_original(struct planner *planner, struct draft *dr
                                        const struct spot *copy, const struct file_text *text, unsigned *tries);
 
 /*
- * A power cut can take the last lines from a file and leave them in its archive. The archive then takes the file's row,
- * and the file counts as the copy. `text` is the archive's start. False if there is no such file.
+ * A power cut can take the last lines from a file and leave them in its archive, and a late writer can add lines to a
+ * deleted file that its archive lacks. The longer one then takes the other's row, and that counts as the copy. `text`
+ * is the start of the longer one. False if there is no such row.
  */
-bool draft_replace_original(struct planner *planner, struct draft *draft, struct spot *archive,
+bool draft_replace_original(struct planner *planner, struct draft *draft, struct spot *longer,
                             const struct file_text *text);
 
 /*

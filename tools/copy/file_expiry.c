@@ -26,19 +26,22 @@ bool draft_has_recurred(const struct planner *planner, const struct draft *draft
     return false;
 }
 
-/* The first rotation with lines that has kept its identity or its time, or null. */
-static const struct spot *oldest_kept(const struct planner *planner, const struct draft *draft)
+/* The row of the oldest rotation with lines that has kept its identity or its time, or null. */
+static const struct ledger_row *oldest_kept(const struct planner *planner, const struct draft *draft)
 {
+    const struct ledger_row *oldest = nullptr;
+
     for (size_t i = 0; i < draft->log->row_count; i++) {
         const struct ledger_row *before = &draft->log->rows[i];
         const struct ledger_row *row = &draft->plan->rows[i];
         const struct spot *spot = row->file != 0 ? spot_of(planner, row) : nullptr;
 
         if (spot != nullptr && spot != draft->live && !is_deleted(spot) && row->state != ROW_COPY &&
-            row->mark.first_bytes > 0 && (row->id == before->id || row->modified_ns == before->modified_ns))
-            return spot;
+            row->mark.first_bytes > 0 && (row->id == before->id || row->modified_ns == before->modified_ns) &&
+            (oldest == nullptr || row->modified_ns < oldest->modified_ns))
+            oldest = row;
     }
-    return nullptr;
+    return oldest;
 }
 
 /* An old rotation may also have been moved away, or packed anew by another program. */
@@ -84,8 +87,9 @@ bool draft_has_expired(const struct planner *planner, const struct draft *draft,
     const bool is_stale = row->gone_s != 0 && planner->input->now_ns / FILE_SECOND_NS > row->gone_s + GONE_S;
     if (is_stale || heir == draft->live || is_needed_by_live(draft, row, heir))
         return !is_timed;
-    const struct spot *oldest = oldest_kept(planner, draft);
-    if (oldest != nullptr && (row_of(oldest) < row || !is_next_in_series(heir, oldest)))
+    const struct ledger_row *kept = oldest_kept(planner, draft);
+    const struct spot *oldest = kept != nullptr ? spot_of(planner, kept) : nullptr;
+    if (oldest != nullptr && ((kept < row && kept->modified_ns < row->modified_ns) || !is_next_in_series(heir, oldest)))
         return false;
     if (!is_timed && is_later_archive(row, heir))
         return true;

@@ -23,6 +23,25 @@ static void skip(struct planner *planner, struct draft *draft, struct spot *spot
         row->is_finished = true;
 }
 
+/* For rule 5. The row's file had the log's name and is deleted, and no other file has all its lines. */
+static void report_deleted(struct planner *planner, struct draft *draft, const struct ledger_row *row)
+{
+    const struct spot *spot = spot_of(planner, row);
+    const struct spot *live = draft->live;
+
+    if (live == nullptr || row->mark.first_bytes == 0 || spot->has_archive)
+        return;
+    /* An editor renames its new file over the old one. */
+    const struct file_status *status = &live->file->status;
+    const bool is_edit = (status->modified_ns <= spot->file->status.changed_ns && status->size > 0) ||
+                         (planner->texts->start(live->file).mark.first_sum == row->mark.first_sum &&
+                          has_time_before(planner, live, row->mark.start + 1));
+    if (is_edit)
+        draft_report(planner, draft, REPORT_REWRITTEN, nullptr, (struct file_text){.mark = row->mark});
+    else
+        draft_report(planner, draft, REPORT_OUT_OF_SIGHT, live, (struct file_text){});
+}
+
 /* The row of a deleted file has gone on in its archive. What a late writer adds needs a row of its own. */
 static void admit_late_lines(struct planner *planner, struct draft *draft, struct spot *spot)
 {
@@ -96,8 +115,11 @@ static void admit(struct planner *planner, struct spot *spot, const struct file_
     }
     if (is_readable) {
         spot->tie = tie;
-        if (!text.is_packed || !draft_replace_original(planner, draft, spot, &text))
-            (void)draft_add_row(planner, draft, spot, ROW_ROTATED, &text.mark);
+        if ((text.is_packed || is_deleted(spot)) && draft_replace_original(planner, draft, spot, &text))
+            return;
+        const struct ledger_row *row = draft_add_row(planner, draft, spot, ROW_ROTATED, &text.mark);
+        if (row != nullptr && is_deleted(spot) && strcmp(path_of(spot), draft->log->path) == 0)
+            report_deleted(planner, draft, row);
     } else if (!is_deleted(spot)) {
         draft->has_unread |= text.error != 0;
         draft_report(planner, draft, REPORT_UNREADABLE, spot, text);
@@ -284,7 +306,6 @@ static void judge_present(struct planner *planner, struct draft *draft, struct l
 {
     const struct spot *spot = spot_of(planner, row);
     const struct file_status *status = &spot->file->status;
-    const struct spot *live = draft->live;
     const bool is_related = is_tied(planner, spot, draft);
     const bool was_live = row->state <= ROW_IDLE;
 
@@ -310,13 +331,8 @@ static void judge_present(struct planner *planner, struct draft *draft, struct l
     draft->needs_whole_listing |= was_live;
     if (was_live && !is_deleted(spot) && !is_related)
         suspect_strangers(planner, draft, spot, MIN(since_ns, status->changed_ns));
-    if (!was_live || !is_deleted(spot) || live == nullptr || row->mark.first_bytes == 0 || spot->has_archive)
-        return;
-    /* An editor renames its new file over the old one. */
-    if (live->file->status.modified_ns <= status->changed_ns && live->file->status.size > 0)
-        draft_report(planner, draft, REPORT_REWRITTEN, nullptr, (struct file_text){.mark = row->mark});
-    else
-        draft_report(planner, draft, REPORT_OUT_OF_SIGHT, live, (struct file_text){});
+    if (was_live && is_deleted(spot))
+        report_deleted(planner, draft, row);
 }
 
 static void judge(struct planner *planner, struct draft *draft)

@@ -369,6 +369,15 @@ for case in "3 1 create compress" "3 2 create compress delaycompress" "3 1 copyt
     has app.log "ok ok ok ok ok ok"
 done
 
+begin from-end
+printf '%s\n' "$PWD/$into/app.log {" "rotate 4" create compress "}" >rules
+for day in $(seq 11); do
+    put app.log ok
+    [ "$day" -lt 5 ] || [ $((day % 2)) = 0 ] || copy "$into" --from-end
+    logrotate -f -s state rules
+done
+has app.log "ok ok ok ok ok ok"
+
 # The one archive has lost its time, but the live file's lines must have gone somewhere.
 begin needed
 for _ in 1 2 3; do

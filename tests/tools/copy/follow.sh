@@ -49,6 +49,10 @@ mkdir later
 "$WALRUS" -D mnt copy -f early --to later 2>later.said & copier=$!
 await_disk later "$WALRUSFS" later.data later
 "$WALRUS" umount later
+if mkdir immutable && chattr +i immutable 2>/dev/null; then
+    "$WALRUS" -D mnt copy -f early --to immutable 2>immutable.said & copier=$!
+    await_disk immutable chattr -i immutable
+fi
 "$WALRUS" -D later copy -f early --to onward 2>onward.said & copier=$!
 eventually grep -q "waiting for the source" onward.said
 "$WALRUSFS" later.data later
