@@ -38,8 +38,8 @@ is its content after unpacking. Five rules decide what is sent:
   The command then mentions that lines may be repeated.
   If the other rotations show that a log repeats its lines, a later one does not replace an expired one.
 . A copy is not sent: an archive, a _.tmp_, _.bak_, _.backup_ or _~_, or a rotation whose text is only the start of another file.
-  A file with only a banner looks the same, so the command names a copy once, unless it is the archive of a rotation
-  or has 1 KiB of lines with times.
+  A file with only a banner looks the same, so the command names a copy once, unless it is the archive of a rotation or has 1 KiB
+  of lines with times.
 . Any other file is sent from its start. It joins the topic of a log file if it has that name with _.N_, _.old_ or a date after
   it, or a date before the extension; the rotations of svlogd, multilog and s6-log join _current_. Such a file, or its archive,
   needs no argument, unless it is from before the first start. All others get topics of their own, if an argument matches them.
@@ -162,7 +162,13 @@ The manual's page _limits.md_ has those that ordinary use can meet. These are ra
   elsewhere. The command mentions a file that seems older than those that were sent, but a restore without its time can hide that.
 - An archive of over 64 KiB from before the first start is not read. If *cp* or rsync makes a new file of it, that one is sent
   after later lines.
-- A ring of names, as with *rotatelogs -n*, is reported each time that the log is written over. Its lines may then be out of order.
+- A live file that is a copy of a rotation is sent too. The command mentions that only if its first line has a time.
+- logrotate's _compress_ deletes a file that a slow writer may still use. Only a follower gets those lines, and only until the
+  file has rested for ten seconds. Add _delaycompress_.
+- A ring of names, as with *rotatelogs -n*, is reported each time that the log is written over. Its lines may then be out of
+  order.
+- If a log was missing, empty or only a banner, its next rotation can go unnoticed under a name that neither rule 4 nor an
+  argument matches. A single run mentions such a file if its name begins with the log's.
 - An edit can be noticed late. A file of over 64 KiB that has also grown is compared in full only when it has doubled, is rotated
   or is idle for a day. So append corrections.
 - The hidden topics _copy:ledger.\*.record_ stay after a copied topic is deleted, because the command has no right to delete them.
