@@ -162,7 +162,7 @@ The manual's page _limits.md_ has those that ordinary use can meet. These are ra
   elsewhere. The command mentions a file that seems older than those that were sent, but a restore without its time can hide that.
 - An archive of over 64 KiB from before the first start is not read. If *cp* or rsync makes a new file of it, that one is sent
   after later lines.
-- A live file that is a copy of a rotation is sent too. The command mentions that only if its first line has a time.
+- A live file that is a copy of a rotation is sent too. The command mentions that only if its lines have times.
 - logrotate's _compress_ deletes a file that a slow writer may still use. Only a follower gets those lines, and only until the
   file has rested for ten seconds. Add _delaycompress_.
 - A ring of names, as with *rotatelogs -n*, is reported each time that the log is written over. Its lines may then be out of

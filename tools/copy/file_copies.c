@@ -143,15 +143,17 @@ static void report_copy(struct planner *planner, const struct spot *copy, const 
     const bool is_of_live = original->tie.kin == KIN_LIVE;
     const bool is_its_archive =
         !is_of_live && are_named_alike(copy, original) && is_in_directory_of(path_of(copy), path_of(original), false);
-    const bool is_timed = is_tied(planner, copy, original->owner) && has_time_before(planner, copy, end.mark.offset);
-    const bool is_short = end.mark.offset < FILE_SHORT_BYTES;
-    const bool may_be_truncated = is_of_live && is_tied(planner, copy, original->owner) && !is_spare(copy) &&
-                                  !is_timed && original->file->status.modified_ns > copy->file->status.changed_ns;
-
-    if (end.mark.first_bytes == 0 || is_its_archive || is_archive_of_deleted(planner, copy, original) ||
-        (is_timed && !is_short))
+    if (end.mark.first_bytes == 0 || is_its_archive || is_archive_of_deleted(planner, copy, original))
         return;
-    draft_report(planner, original->owner, may_be_truncated && is_short ? REPORT_SHORT_COPY : REPORT_COPY, copy, end);
+    const bool is_related = is_tied(planner, copy, original->owner);
+    const bool is_certain = is_related && is_timed(planner, copy);
+    const bool may_be_truncated = is_of_live && is_related && !is_spare(copy) && !is_certain &&
+                                  original->file->status.modified_ns > copy->file->status.changed_ns;
+    const bool is_short = end.mark.offset < FILE_SHORT_BYTES;
+
+    if (!is_certain || is_short)
+        draft_report(planner, original->owner, may_be_truncated && is_short ? REPORT_SHORT_COPY : REPORT_COPY, copy,
+                     end);
 }
 
 bool draft_waits_as_copy(struct planner *planner, struct draft *draft, struct spot *spot, struct draft *near,

@@ -20,8 +20,7 @@ static bool may_be_truncated_into(const struct planner *planner, const struct sp
     const struct ledger_row *before = &live->owner->log->rows[live->row];
 
     return spot != live && spot->file->status.modified_ns >= before->modified_ns &&
-           !has_time_before(planner, live, before->mark.offset) &&
-           planner->texts->compare(spot->file, before, false).fit == FILE_FITS;
+           planner->texts->compare(spot->file, before, false).fit == FILE_FITS && !row_is_timed(planner, before, live);
 }
 
 bool draft_is_calm(const struct planner *planner, const struct draft *draft)

@@ -164,10 +164,21 @@ static inline bool row_is_unread(const struct ledger_row *row)
     return row->is_finished && row->mark.first_bytes == 0 && row->size > FILE_SMALL_BYTES;
 }
 
-/* Lines that state their times are written only once. Others, such as a banner or "done", can begin any file. */
-static inline bool has_time_before(const struct planner *planner, const struct spot *spot, uint64_t offset)
+/*
+ * Whether the row's text, with which the file begins, says when it was written. Any other text can begin each file of a
+ * log, as a banner, a job's "done" or a report with fixed dates does.
+ */
+static inline bool row_is_timed(const struct planner *planner, const struct ledger_row *row, const struct spot *spot)
 {
-    return planner->texts->start(spot->file).timed_offset < offset;
+    return planner->texts->is_timed(spot->file, &row->mark, row->modified_ns);
+}
+
+/* The same for all of a file. */
+static inline bool is_timed(const struct planner *planner, const struct spot *spot)
+{
+    const struct file_text end = planner->texts->end(spot->file);
+
+    return planner->texts->is_timed(spot->file, &end.mark, spot->file->status.modified_ns);
 }
 
 static inline bool has_no_line_yet(const struct ledger_log *log)

@@ -26,20 +26,32 @@ bool draft_has_recurred(const struct planner *planner, const struct draft *draft
     return false;
 }
 
-/* The row of the oldest rotation with lines that has kept its identity or its time, or null. */
-static const struct ledger_row *oldest_kept(const struct planner *planner, const struct draft *draft)
+/* The time of an archive is that of its last line only if the compressor has set it back. */
+static bool has_kept_time(const struct spot *spot)
 {
-    const struct ledger_row *oldest = nullptr;
+    return !spot->is_packed || spot->file->status.modified_ns < spot->file->status.born_ns;
+}
+
+/*
+ * Of the rotations with lines that have kept their identity or their time, the oldest, or null. Rows are in the order
+ * of their age, except for those from before the first start, so a time that is certain overrides that order.
+ * Sets *is_older if one of them is older than `gone`.
+ */
+static const struct spot *oldest_kept(const struct planner *planner, const struct draft *draft,
+                                      const struct ledger_row *gone, bool *is_older)
+{
+    const struct spot *oldest = nullptr;
 
     for (size_t i = 0; i < draft->log->row_count; i++) {
         const struct ledger_row *before = &draft->log->rows[i];
         const struct ledger_row *row = &draft->plan->rows[i];
         const struct spot *spot = row->file != 0 ? spot_of(planner, row) : nullptr;
 
-        if (spot != nullptr && spot != draft->live && !is_deleted(spot) && row->state != ROW_COPY &&
-            row->mark.first_bytes > 0 && (row->id == before->id || row->modified_ns == before->modified_ns) &&
-            (oldest == nullptr || row->modified_ns < oldest->modified_ns))
-            oldest = row;
+        if (spot == nullptr || spot == draft->live || is_deleted(spot) || row->state == ROW_COPY ||
+            row->mark.first_bytes == 0 || (row->id != before->id && row->modified_ns != before->modified_ns))
+            continue;
+        *is_older |= row < gone && (row->modified_ns <= gone->modified_ns || !has_kept_time(spot));
+        oldest = oldest == nullptr || row->modified_ns < row_of(oldest)->modified_ns ? spot : oldest;
     }
     return oldest;
 }
@@ -68,30 +80,22 @@ static bool is_needed_by_live(const struct draft *draft, const struct ledger_row
     return false;
 }
 
-/* An archive gets no late lines. So one whose compressor has kept a later time is made of another file. */
-static bool is_later_archive(const struct ledger_row *row, const struct spot *heir)
-{
-    const struct file_status *status = &heir->file->status;
-
-    return row_was_packed(row) && heir->is_packed && status->modified_ns < status->born_ns;
-}
-
 bool draft_has_expired(const struct planner *planner, const struct draft *draft, const struct ledger_row *row,
                        const struct spot *heir)
 {
     /* mv, gzip and logrotate keep the time of the last line. A place of 0.4.0 has no times. */
     if (row->state <= ROW_IDLE || draft->log->old_shape != 0 || heir->file->status.modified_ns <= row->modified_ns)
         return false;
-    const bool is_timed = has_time_before(planner, heir, row->mark.offset);
     /* A follower would have forgotten such a row by now. */
     const bool is_stale = row->gone_s != 0 && planner->input->now_ns / FILE_SECOND_NS > row->gone_s + GONE_S;
     if (is_stale || heir == draft->live || is_needed_by_live(draft, row, heir))
-        return !is_timed;
-    const struct ledger_row *kept = oldest_kept(planner, draft);
-    const struct spot *oldest = kept != nullptr ? spot_of(planner, kept) : nullptr;
-    if (oldest != nullptr && ((kept < row && kept->modified_ns < row->modified_ns) || !is_next_in_series(heir, oldest)))
+        return !row_is_timed(planner, row, heir);
+    bool has_older = false;
+    const struct spot *oldest = oldest_kept(planner, draft, row, &has_older);
+    if (has_older || (oldest != nullptr && !is_next_in_series(heir, oldest)))
         return false;
-    if (!is_timed && is_later_archive(row, heir))
+    /* An archive gets no late lines. So one that has kept a later time is made of another file. */
+    if (row_was_packed(row) && heir->is_packed && has_kept_time(heir) && !row_is_timed(planner, row, heir))
         return true;
     /* Older files are packed first. */
     return oldest != nullptr && (row_was_packed(row) || oldest->is_packed || !heir->is_packed) &&

@@ -180,7 +180,6 @@ struct file_text {
     bool is_packed;
     enum file_fit fit;
     struct file_mark mark;
-    uint64_t timed_offset; /* of a start: where the first line that states a time begins, or UINT64_MAX */
 };
 
 /* Questions about the files as they are now, which may be later than the listing. */
@@ -190,6 +189,8 @@ struct file_texts {
     struct file_text (*end)(const struct listed_file *file);
     /* Whether the file begins with what the row has sent. The mark is after the uncounted lines. */
     struct file_text (*compare)(const struct listed_file *file, const struct ledger_row *row, bool reads_all);
+    /* Whether one of the last lines before the mark states a time within a day of `written_ns`. */
+    bool (*is_timed)(const struct listed_file *file, const struct file_mark *mark, uint64_t written_ns);
 };
 
 /* ---- the plan ---- */

@@ -112,7 +112,7 @@ static void hint_at_later_rotation(struct planner *planner, struct draft *draft,
     const bool is_first_archive = spot->is_packed && !row_was_packed(before);
     const bool is_same_rotation =
         (has_grown || is_first_archive) && !file_has_rested(before->modified_ns, status->modified_ns, ROTATION_NS);
-    const bool is_explained = is_same_rotation || has_time_before(planner, spot, before->mark.offset);
+    const bool is_explained = is_same_rotation || row_is_timed(planner, before, spot);
 
     if (!is_explained || (before->is_finished && draft_has_recurred(planner, draft, before, spot)))
         draft_report(planner, draft, REPORT_MAY_HAVE_EXPIRED, spot, (struct file_text){});
@@ -156,8 +156,7 @@ void draft_hint_at_namesake(struct planner *planner, struct draft *draft, const 
     /* The rotation has been found. A backup may still have later lines than the copy that has taken the row. */
     if (row_was_live(before) && file != 0 && !goes_on && !is_backup(spot))
         return;
-    if (goes_on &&
-        (live->file->status.modified_ns == before->modified_ns || has_time_before(planner, live, before->mark.offset)))
+    if (goes_on && (live->file->status.modified_ns == before->modified_ns || row_is_timed(planner, before, live)))
         return;
     /* A follower sees each new log while it is empty, and other logs can have longer names. */
     const bool is_likely =

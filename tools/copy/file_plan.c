@@ -33,9 +33,9 @@ static void report_deleted(struct planner *planner, struct draft *draft, const s
         return;
     /* An editor renames its new file over the old one. */
     const struct file_status *status = &live->file->status;
-    const bool is_edit = (status->modified_ns <= spot->file->status.changed_ns && status->size > 0) ||
-                         (planner->texts->start(live->file).mark.first_sum == row->mark.first_sum &&
-                          has_time_before(planner, live, row->mark.start + 1));
+    const bool is_edit =
+        (status->modified_ns <= spot->file->status.changed_ns && status->size > 0) ||
+        (planner->texts->start(live->file).mark.first_sum == row->mark.first_sum && is_timed(planner, spot));
     if (is_edit)
         draft_report(planner, draft, REPORT_REWRITTEN, nullptr, (struct file_text){.mark = row->mark});
     else

@@ -8,7 +8,7 @@
 #include "service/base/clock.h"
 #include "service/base/crc.h"
 #include "service/parse/binary.h"
-#include "service/parse/line_stamp.h"
+#include "service/parse/line_time.h"
 #include "tools/copy/copy_names.h"
 #include "tools/copy/copy_place.h"
 #include "tools/copy/file_unpacker.h"
@@ -367,23 +367,6 @@ enum file_fit file_compare(struct file_reader *reader, const struct file_mark *m
 
 /* ---- the questions of the plan ---- */
 
-/* It looks only at the first lines. */
-static uint64_t find_timed_line(struct file_reader *reader, uint64_t start)
-{
-    const struct walrus_slice head = read_text(reader, start, SAMPLE_BYTES);
-    const char *const bytes = head.data;
-
-    for (size_t at = 0; at < head.length;) {
-        const char *newline = memchr(bytes + at, '\n', head.length - at);
-        const size_t length = newline != nullptr ? (size_t)(newline - bytes) - at : head.length - at;
-
-        if (line_stamp_find(bytes + at, length, &(struct line_stamp){}))
-            return start + at;
-        at += length + 1;
-    }
-    return UINT64_MAX;
-}
-
 static struct file_text examine(const struct listed_file *listed, bool is_end)
 {
     struct source_file *file = (struct source_file *)listed;
@@ -394,13 +377,11 @@ static struct file_text examine(const struct listed_file *listed, bool is_end)
         return *text;
     file_reader_open(&reader, listed);
     reader.size = MIN(reader.size, listed->status.size);
-    *text = (struct file_text){.is_packed = reader.unpacker != nullptr, .timed_offset = UINT64_MAX};
+    *text = (struct file_text){.is_packed = reader.unpacker != nullptr};
     if (reader.error == 0)
         text->kind = file_mark_start(&reader, &text->mark, is_end);
     if (is_end && text->kind == FILE_IS_TEXT)
         file_mark_end(&reader, &text->mark, true);
-    else if (text->kind == FILE_IS_TEXT)
-        text->timed_offset = find_timed_line(&reader, text->mark.start);
     text->error = reader.error;
     file->has_text[is_end] = text->error == 0 || text->error == EBADMSG;
     file_reader_close(&reader);
@@ -440,4 +421,28 @@ static struct file_text compare_row(const struct listed_file *file, const struct
     return text;
 }
 
-const struct file_texts file_texts_on_disk = {examine_start, examine_end, compare_row};
+static bool is_timed(const struct listed_file *file, const struct file_mark *mark, uint64_t written_ns)
+{
+    const size_t length = MIN(mark->offset - mark->start, CHUNK_BYTES);
+    struct line_times parser = {};
+    struct file_reader reader;
+    bool is_near = false;
+
+    file_reader_open(&reader, file);
+    const struct walrus_slice tail =
+        reader.error == 0 ? read_text(&reader, mark->offset - length, length) : (struct walrus_slice){};
+    for (size_t at = 0; at < tail.length && !is_near;) {
+        const char *line = (const char *)tail.data + at;
+        const char *newline = memchr(line, '\n', tail.length - at);
+        const size_t bytes = newline != nullptr ? (size_t)(newline - line) : tail.length - at;
+        uint64_t time_ns = 0;
+
+        is_near = line_time_read(&parser, line, bytes, written_ns, &time_ns) &&
+                  !file_has_rested(time_ns, written_ns, FILE_DAY_NS);
+        at += bytes + 1;
+    }
+    file_reader_close(&reader);
+    return is_near;
+}
+
+const struct file_texts file_texts_on_disk = {examine_start, examine_end, compare_row, is_timed};

@@ -67,8 +67,7 @@ static bool may_be_snapshot(struct planner *planner, struct draft *draft, struct
     const struct file_text *sample = sample_of(planner, copy);
     const bool has_fewer_lines = sample->fit == FILE_IS_SHORT;
 
-    return (sample->mark.offset > sample->mark.start + sample->mark.first_bytes ||
-            has_time_before(planner, copy, sample->mark.offset)) &&
+    return (sample->mark.offset > sample->mark.start + sample->mark.first_bytes || is_timed(planner, copy)) &&
            (has_fewer_lines || sample->mark.tail_sum == sample_of(planner, original)->mark.tail_sum) &&
            draft_is_start_of(planner, draft, copy, original);
 }
@@ -133,10 +132,13 @@ static void hint_at_snapshot(struct planner *planner, struct draft *draft, struc
     const struct ledger_row *row = row_of(copy);
     const struct ledger_row *other = row_of(original);
 
-    if (row->mark.first_sum == other->mark.first_sum && copy != draft->live &&
-        (may_repeat_lines(draft, copy) || may_repeat_lines(draft, original)) &&
-        may_be_snapshot(planner, draft, copy, original) &&
-        (has_time_before(planner, copy, UINT64_MAX) || !repeats_itself(draft->log)))
+    if (row->mark.first_sum != other->mark.first_sum || copy == draft->live ||
+        !(may_repeat_lines(draft, copy) || may_repeat_lines(draft, original)) ||
+        !may_be_snapshot(planner, draft, copy, original))
+        return;
+    const bool may_be_chance =
+        (original == draft->live && !is_live_replaced(planner, draft)) || repeats_itself(draft->log);
+    if (!may_be_chance || is_timed(planner, copy))
         draft_report(planner, draft, REPORT_SNAPSHOT, copy, (struct file_text){});
 }
 
@@ -144,15 +146,12 @@ static void hint_at_snapshot(struct planner *planner, struct draft *draft, struc
 static void hint_at_snapshots(struct planner *planner, struct draft *draft)
 {
     const struct listed_file **const files = planner->sorted;
-    const bool takes_live = is_live_replaced(planner, draft);
     bool has_unsent = false;
     size_t count = 0;
 
     for (const struct ledger_row *row = draft->plan->rows; row < draft->plan->rows + draft->plan->row_count; row++) {
         if (row->file != 0 && row->state <= ROW_ROTATED && row->mark.first_bytes > 0 &&
-            spot_of(planner, row)->file->sent.first_bytes == 0 &&
-            (takes_live || spot_of(planner, row) != draft->live ||
-             has_time_before(planner, draft->live, row->mark.start + 1))) {
+            spot_of(planner, row)->file->sent.first_bytes == 0) {
             files[count++] = spot_of(planner, row)->file;
             has_unsent |= may_repeat_lines(draft, spot_of(planner, row));
         }

@@ -172,8 +172,7 @@ static enum trouble trouble_of_call(const struct contact *contact, const struct 
     return error_is_outage(error) ? TROUBLE_OUTAGE : TROUBLE_NONE;
 }
 
-/* Until its disk is mounted, a log's directory is missing, read-only, immutable, or has a file that keeps programs out.
- */
+/* Until it is mounted, a log's directory is missing, read-only, immutable, or has a file that keeps programs out. */
 static bool may_be_unmounted(const struct contact *contact, const struct walrus_error *error)
 {
     return error->code == WALRUS_E_NOT_FOUND || error->code == WALRUS_E_IO || error->code == WALRUS_E_NOT_EMPTY ||

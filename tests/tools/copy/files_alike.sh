@@ -8,6 +8,7 @@
 
 # The clock of files may tick only every few milliseconds.
 put() { sleep 0.02; printf '%s\n' "${@:2}" >>"$into/$1"; }
+now=$(date -u +%FT%TZ)
 is_quiet() { expect "what the copy of $into said" "" "$(<said)"; }
 renamed() { mv "$into"/app.log{,.1}; }
 packed() { renamed; gzip "$into/app.log.1"; }
@@ -209,7 +210,7 @@ expect "the lines of $into" 3000 "$(hub cat "$into/app.log" | wc -l)"
 # ---- a log that was missing, empty or only a banner is rotated to a name that no rule knows and no argument matches
 for start in missing empty banner; do
     begin namesake-$start
-    put app.log 2027-01-01T10:00:00Z
+    put app.log "$now"
     renamed
     case $start in
     empty) : >"$into/app.log" ;;
@@ -276,7 +277,7 @@ is_quiet
 has app.log "2 3"
 
 # ---- a mirror loses the times of its files. That needs no message if the lines have times
-for line in 2027-01-01T10:00:00Z untimed; do
+for line in "$now" untimed; do
     begin "mirror-${line:0:4}"
     put app.log "$line"
     renamed
@@ -287,20 +288,20 @@ for line in 2027-01-01T10:00:00Z untimed; do
     rm "$into/app.log.1"
     renamed
     copy "$into"
-    if [ $line = untimed ]; then said "app.log.2' begins like a rotation that is gone"; else is_quiet; fi
+    if [ "$line" = untimed ]; then said "app.log.2' begins like a rotation that is gone"; else is_quiet; fi
     has app.log "$line next"
 done
 
 # ---- logrotate's `copy` needs none either, and neither does another log with the same lines
 begin copied
-seq -f '2027-01-01T10:00:00Z %g' 100 >copied/app.log
+seq -f "$now %g" 100 >copied/app.log
 cp copied/app.log{,.err}
 copy copied/app.log
 cp copied/app.log{,.1}
-put app.log 2027-01-01T11:00:00Z
+put app.log "$now"
 copy copied/app.log
 is_quiet
-put app.log.err 2027-01-01T11:00:00Z
+put app.log.err "$now"
 mv copied/app.log{,.2}
 put app.log next
 copy copied/app.log
@@ -318,7 +319,7 @@ done
 
 # ---- a snapshot of one line is mentioned if that has a time
 begin one-line
-put app.log 2027-01-01T10:00:00Z
+put app.log "$now"
 sleep 0.02
 cp one-line/app.log{,.old}
 packed

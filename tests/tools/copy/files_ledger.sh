@@ -606,9 +606,10 @@ wait $copier
 
 # ---- files are packed, edited or deleted while a follower waits for its target, and their writer stays in them
 begin waiting
+now=$(date -u +%FT%TZ)
 mkdir blocked
 touch blocked/NOT_MOUNTED
-for name in packed edited deleted; do put $name.log 2027-01-01T10:00:00Z_$name; done
+for name in packed edited deleted; do put $name.log "$now $name"; done
 "$WALRUS" copy --files --follow --to blocked waiting 2>said & copier=$!
 for name in packed edited deleted; do eventually has_opened waiting/$name.log; done
 exec 3>>waiting/packed.log 4>>waiting/edited.log
@@ -627,7 +628,7 @@ has_next() { "$WALRUS" -D blocked cat "$1" 2>/dev/null | grep -q next; }
 for name in packed edited deleted; do eventually has_next $name.log; done
 kill $copier
 wait $copier
-expect "the lines of packed.log" "2027-01-01T10:00:00Z_packed late next" "$("$WALRUS" -D blocked cat packed.log | xargs)"
+expect "the lines of packed.log" "$now packed late next" "$("$WALRUS" -D blocked cat packed.log | xargs)"
 expect "what the copy said of packed.log" "" "$(grep packed.log said)"
 said "edited.log.*may also be repeated"
 said "deleted.log.*rotated out of sight"

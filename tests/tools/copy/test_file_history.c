@@ -4,8 +4,8 @@
  * Each episode combines a kind of text with a way to rotate, as scripts do it, and with what an operator does by hand.
  * Runs come only between whole rotations, and no file is destroyed before a run has seen it. Each run must send exactly
  * the new lines, or say something. Only a copy by hand, or an earlier error, may lead to a repeat or another order that
- * is not mentioned. Lines that differ, in files whose names the rules know, must always be right, and with times they
- * get no message.
+ * is not mentioned. Lines that differ, in files whose names the rules know, must always be right. If they have times
+ * and their files keep theirs, they get no message.
  *
  * An argument gives the number of episodes. For a single one, each step is printed.
  */
@@ -13,6 +13,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <sys/param.h>
+#include <time.h>
 
 #include <cmocka.h>
 
@@ -24,7 +25,7 @@
 constexpr unsigned DAYS = 10;
 constexpr unsigned KEPT_MAX = 4;
 
-enum text { TIMED, NUMBERED, EQUAL, TWO_TEXTS, TEXTS };
+enum text { TIMED, NUMBERED, EQUAL, TWO_TEXTS, FIXED_DATE, TEXTS };
 enum naming { BY_NUMBER, BY_DATE, IN_OLDDIR, AS_OLD, AS_BAK, NAMINGS };
 enum packing { UNPACKED, PACKED, DELAYED, PACKINGS };
 enum chore { NO_CHORE, SNAPSHOT, BACKUP, RESTORE, REPACK, CHORES };
@@ -92,15 +93,18 @@ static void write_banner(void)
 static void write_lines(void)
 {
     const char *word = history.text == TWO_TEXTS && chance(50) ? "failed" : "ok";
+    const time_t now_s = (time_t)(world.now_ns / FILE_SECOND_NS);
+    char now[sizeof "2027-01-15T10:00:00Z"];
     struct buffer text = {};
 
+    (void)strftime(now, sizeof now, "%FT%TZ", gmtime_r(&now_s, &(struct tm){}));
     if (history.live == nullptr)
         history.live = disk_create(LOG);
     if (disk_status(history.live)->size == 0)
         write_banner();
     for (unsigned i = 0; i < history.lines_at_once; i++) {
-        if (history.text == TIMED)
-            buffer_printf(&text, "2027-01-%02uT10:00:00Z ", 15 + history.day);
+        if (history.text == TIMED || history.text == FIXED_DATE)
+            buffer_printf(&text, "%s ", history.text == TIMED ? now : "2027-01-10T10:00:00Z");
         buffer_printf(&text, "the job says %s %u\n", word, history.text <= NUMBERED ? history.lines++ : i);
     }
     put(&text);
@@ -275,7 +279,7 @@ static void check(size_t bytes, bool is_in_order)
     if (!is_right && (is_plain || !(history.is_reported || (may_repeat && bytes >= wanted))))
         fail_msg("seed %ju: on day %u, a run has sent %zu bytes for %zu, or in another order", (uintmax_t)world.seed,
                  history.day, bytes, wanted);
-    if (is_plain && history.text == TIMED && history.is_reported)
+    if (is_plain && history.text == TIMED && history.keeps_times && history.is_reported)
         fail_msg("seed %ju: a false report on day %u", (uintmax_t)world.seed, history.day);
     history.was_wrong |= !is_right;
     history.missing_bytes = MAX(history.missing_bytes + wanted, bytes) - bytes;
