@@ -156,8 +156,9 @@ static void the_disk_keeps_what_it_is_to_keep(void **state)
     assert_in_range(used, disk_bytes - spare_bytes - 50 * KIB, disk_bytes - spare_bytes);
     FAILS(WALRUS_E_NO_SPACE, append_even_batch(topic, 1000, 100));
     assert_int_equal(info_of(topic).next_sequence, count);
-    if (temp->disk) /* nobody asks at each append */
-        assert_true(memory_disk_operations(temp->disk, MEMORY_DISK_FREE_BYTES) < 60);
+    /* The log asks for each block of 16 entries and a varying few times more, and not at each append. */
+    if (temp->disk)
+        assert_true(memory_disk_operations(temp->disk, MEMORY_DISK_FREE_BYTES) < count / 8);
 
     /* What gives space back goes on, and with it appending. */
     struct walrus_cursor *cursor = open_cursor(topic, NULL);

@@ -309,8 +309,9 @@ static void run_episode(uint64_t seed, enum hardship hardship)
         struct writer *writer = &model.writers[i];
 
         world.actor = writer;
-        *writer = (struct writer){
-            .way = (enum way)random_below(&world.random, WAYS), .has_banner = chance(50), .open = disk_create(paths[i])};
+        *writer = (struct writer){.way = (enum way)random_below(&world.random, WAYS),
+                                  .has_banner = chance(50),
+                                  .open = disk_create(paths[i])};
         (void)snprintf(writer->path, PATH_BYTES, "%s", paths[i]);
         copier_name_log(paths[i]);
         world.has_olddir_time[i] = writer->way == TRUNCATE_OLDDIR;
